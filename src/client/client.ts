@@ -225,8 +225,10 @@ export class DcacheClient<V = string, Json = IfAnyJson<V>> {
   async expire(key: Key, ttlMs: number, options: ExpireOptions = {}): Promise<boolean> {
     checkCallOptions('expire', options);
     const request = { type: 'expire', key: encodeKey(key), lifetime: { type: 'ttl', ttlMs } } as const;
-    if (options.onlyIf === undefined) return (await this.requester.execute(request, options)).changed;
-    return (await this.requester.execute({ ...request, conditions: [options.onlyIf] }, options)).applied;
+    const conditions = options.onlyIf === undefined ? {} : { conditions: [options.onlyIf] };
+    const { applied, changed } = await this.requester.execute({ ...request, ...conditions }, options);
+    // Nodes of release 0.1.0 tell only whether the end is another one now.
+    return applied || changed;
   }
 
   /** As `expire`, with the time at which the key is to end: a Date, or ms since 1970. One that is over ends it at once. */

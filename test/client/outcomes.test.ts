@@ -267,3 +267,12 @@ test.each<[string, DcacheClientOptions]>([
 ])('a client with %s cannot be made', (_name, options) => {
   expect(() => new DcacheClient(options)).toThrow(expect.objectContaining({ code: 'CONFIG_INVALID' }));
 });
+
+test.each([
+  { what: 'ends in that millisecond already', changed: false, applied: true, told: true },
+  { what: 'is at a node of release 0.1.0', changed: true, applied: false, told: true },
+  { what: 'is missing', changed: false, applied: false, told: false },
+])('expire of a key that $what: $told', async ({ changed, applied, told }) => {
+  const node = await fakeNode(() => ({ type: 'expire', changed, applied }));
+  expect(await clientOf([node]).expire('key', 1_000)).toBe(told);
+});
