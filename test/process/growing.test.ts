@@ -43,8 +43,8 @@ eccScene(
     await scene.startAll();
     await untilRedundant(scene);
     const { client } = scene.planOf('n4');
-    const { exitCode, stdout } = await scene.cli(['cluster', 'remove', 'n4', '--endpoints', client]);
-    expect([exitCode, stdout]).toEqual([0, expect.stringContaining('n4 is no longer a member')]);
+    const { exitCode, stdout, stderr } = await scene.cli(['cluster', 'remove', 'n4', '--endpoints', client]);
+    expect([exitCode, stdout], stderr).toEqual([0, expect.stringContaining('n4 is no longer a member')]);
     expect(stdout).toContain('its places have moved to others: nothing is missing');
     const report = await untilRedundant(scene);
     expect(report.nodes.map(({ nodeId }) => nodeId)).toEqual(['n1', 'n2', 'n3']);

@@ -208,7 +208,10 @@ export class Participant {
   handOverLeadership(): boolean {
     const status = this.status();
     if (status.softState.role !== 'leader') return false;
-    const voters = status.peers.filter((peer) => peer.id !== status.id && !peer.learner && peer.recentlyActive);
+    const others = status.peers.filter((peer) => peer.id !== status.id && !peer.learner);
+    const active = others.filter(({ recentlyActive }) => recentlyActive);
+    // With each election timeout the core forgets who is active, until the next answers are there.
+    const voters = active.length > 0 ? active : others.filter(({ id }) => this.parts.transport.connected().has(id));
     const most = Math.max(...voters.map(({ match }) => match));
     const best = voters.filter(({ match }) => match === most);
     if (best.length === 0) return false;

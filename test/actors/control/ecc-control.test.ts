@@ -261,3 +261,12 @@ describe('a node that is taken out of the cluster', () => {
     expect(knows(cluster.leader, node)).toBe(true);
   });
 });
+
+test('a leader finds somebody to take over also just after it has begun to count anew who answers', async () => {
+  await cluster.settle();
+  const { leader } = cluster;
+  // Connections stand, and answers are late.
+  cluster.deliver = () => undefined;
+  await cluster.scheduler.advance(minElectionTimeoutMs);
+  expect(leader.control.handOverLeadership()).toBe(true);
+});
