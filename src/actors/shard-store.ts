@@ -379,6 +379,7 @@ export class ShardStore implements DataPlane, DataLinkHandler {
       packValue: (key, value) => this.compression.writes.pack(key, value),
       newRepacking: () => this.compression.newRepacking(),
       scripts: this.parts.scripts,
+      watch: this.parts.watch,
       ...(newReplica === undefined ? {} : { newReplica }),
       pool,
       links: { send: (to, message) => this.links?.send(to, message) },

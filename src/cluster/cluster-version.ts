@@ -25,7 +25,12 @@ export const CLUSTER_VERSIONS = [
     switchesOn:
       'a flush of a partition as one entry of its log; large values that stay in raft mode while they are used; sets, sorted sets and lists',
   },
-  { version: 5, release: '0.3.0', switchesOn: 'databases 1 to 15 of Redis clients' },
+  {
+    version: 5,
+    release: '0.3.0',
+    switchesOn:
+      'databases 1 to 15 of Redis clients; lines of clients that wait; which events of keys are published; channels of users',
+  },
 ] as const satisfies readonly ClusterVersion[];
 
 export interface ClusterVersion {
@@ -48,6 +53,8 @@ export const COLLECTIONS_CLUSTER_VERSION = 4;
 export const KEEPS_LARGE_CLUSTER_VERSION = 4;
 /** From here on keys may have the mark of a database (store/databases.ts). */
 export const DATABASES_CLUSTER_VERSION = 5;
+/** From here on the list of nodes may say which events of keys are published, and users may have channels of their own. */
+export const CHANNELS_CLUSTER_VERSION = 5;
 export const NEWEST_CLUSTER_VERSION: number = Math.max(...CLUSTER_VERSIONS.map(({ version }) => version));
 
 export function releaseOf(clusterVersion: number): string {

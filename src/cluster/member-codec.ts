@@ -5,9 +5,10 @@
  *   member  := raftId nodeId controlAddress clientAddress httpAddress dataAddress admittedIncarnation
  *                                                                          (numbers: varint; strings: length and UTF-8)
  *   command := ENTRY_KIND.members format(1 byte) kind(1 byte) fields
- *   members := format(1 byte) clusterId nextRaftId count expected* count founder* count member* version
+ *   members := format(1 byte) clusterId nextRaftId count expected* count founder* count member* version keyEvents
  *                                                                          (clusterId empty: none)
  *
+ * Format 5 is written once keyEvents has been set, which format 4 did not have.
  * Still read: format 3 had no version, format 2 no admittedIncarnation, format 1 no dataAddress either. Format 3 is written until there is a
  * version above the first, and in commands that are no different from then on.
  */
@@ -18,14 +19,16 @@ import { isClusterId, isNodeId, isRaftId, type NodeId } from '../base/ids.js';
 import { FIRST_CLUSTER_VERSION } from './cluster-version.js';
 import type { Member, MemberCommand, Members } from './members.js';
 
-const FORMAT = 4;
+const FORMAT = 5;
+const WITHOUT_KEY_EVENTS = 4;
 const WITHOUT_VERSION = 3;
 const FIRST_WITH_DATA_ADDRESS = 2;
 const FIRST_WITH_INCARNATION = 3;
-const KIND = { found: 1, update: 2, expect: 3, unexpect: 4, 'raise-version': 5 } as const;
+const KIND = { found: 1, update: 2, expect: 3, unexpect: 4, 'raise-version': 5, 'key-events': 6 } as const;
 
 export function encodeMemberCommand(command: MemberCommand): Uint8Array<ArrayBuffer> {
-  const format = command.type === 'raise-version' ? FORMAT : WITHOUT_VERSION;
+  const format =
+    command.type === 'key-events' ? FORMAT : command.type === 'raise-version' ? WITHOUT_KEY_EVENTS : WITHOUT_VERSION;
   const writer = new ByteWriter().uint8(ENTRY_KIND.members).uint8(format).uint8(KIND[command.type]);
   switch (command.type) {
     case 'found':
@@ -41,6 +44,9 @@ export function encodeMemberCommand(command: MemberCommand): Uint8Array<ArrayBuf
       return writer.finish();
     case 'raise-version':
       return writer.varint(command.version).finish();
+    case 'key-events':
+      writeText(writer, command.letters);
+      return writer.finish();
   }
 }
 
@@ -69,6 +75,8 @@ function readCommand(reader: ByteReader, format: number): MemberCommand {
       return { type: 'unexpect', nodeId: readNodeId(reader) };
     case KIND['raise-version']:
       return { type: 'raise-version', version: reader.varint() };
+    case KIND['key-events']:
+      return { type: 'key-events', letters: readText(reader) };
     default:
       throw new MalformedBytes(`member command of unknown kind ${kind}`);
   }
@@ -91,15 +99,18 @@ export function decodeAddedMembers(context: Uint8Array): readonly Member[] {
 }
 
 export function encodeMembers(members: Members): Uint8Array<ArrayBuffer> {
-  const hasVersion = members.version > FIRST_CLUSTER_VERSION;
-  const writer = new ByteWriter().uint8(hasVersion ? FORMAT : WITHOUT_VERSION);
+  const { version, keyEvents } = members;
+  const earlier = version > FIRST_CLUSTER_VERSION ? WITHOUT_KEY_EVENTS : WITHOUT_VERSION;
+  const format = keyEvents === undefined ? earlier : FORMAT;
+  const writer = new ByteWriter().uint8(format);
   writeText(writer, members.clusterId ?? '');
   writer.varint(members.nextRaftId).varint(members.expected.length);
   for (const nodeId of members.expected) writeText(writer, nodeId);
   writer.varint(members.founders.length);
   for (const raftId of members.founders) writer.varint(raftId);
   writeMembers(writer, members.list);
-  if (hasVersion) writer.varint(members.version);
+  if (format > WITHOUT_VERSION) writer.varint(version);
+  if (keyEvents !== undefined) writeText(writer, keyEvents);
   return writer.finish();
 }
 
@@ -119,8 +130,9 @@ export function decodeMembers(bytes: Uint8Array): Members {
   for (let i = 0; i < founderCount; i++) founders.push(reader.varint());
   const list = readMembers(reader, format);
   const version = format > WITHOUT_VERSION ? reader.varint() : FIRST_CLUSTER_VERSION;
+  const settings = format > WITHOUT_KEY_EVENTS && { keyEvents: readText(reader) };
   reader.end();
-  return { clusterId, nextRaftId, expected, founders, list, version };
+  return { clusterId, nextRaftId, expected, founders, list, version, ...settings };
 }
 
 function readFormat(reader: ByteReader): number {

@@ -37,6 +37,8 @@ export interface Members {
   readonly expected: readonly string[];
   /** Of the forms that are written; see cluster-version.ts. Never falls. */
   readonly version: number;
+  /** Which events of keys are published, in Redis' letters; left out: none ever were. From version 5 on. */
+  readonly keyEvents?: string;
 }
 
 export const NO_MEMBERS: Members = {
@@ -58,7 +60,8 @@ export type MemberCommand =
   /** It may not any more. */
   | { readonly type: 'unexpect'; readonly nodeId: NodeId }
   /** All members know this version. Without effect when the cluster has it already. */
-  | { readonly type: 'raise-version'; readonly version: number };
+  | { readonly type: 'raise-version'; readonly version: number }
+  | { readonly type: 'key-events'; readonly letters: string };
 
 export function applyMemberCommand(members: Members, command: MemberCommand): Members {
   switch (command.type) {
@@ -80,6 +83,8 @@ export function applyMemberCommand(members: Members, command: MemberCommand): Me
       return { ...members, expected: without(members.expected, command.nodeId) };
     case 'raise-version':
       return { ...members, version: Math.max(members.version, command.version) };
+    case 'key-events':
+      return { ...members, keyEvents: command.letters };
   }
 }
 

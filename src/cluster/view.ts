@@ -34,6 +34,8 @@ export interface ClusterView {
   readonly missing: readonly string[];
   /** Of the forms that the cluster writes; see cluster-version.ts. */
   readonly clusterVersion: number;
+  /** Which events of keys are published (members.ts). */
+  readonly keyEvents?: string | undefined;
   /** Node ids of members that keep it from rising to the newest that this release knows. */
   readonly heldBackBy: readonly string[];
   /** Where clients of Redis Cluster find the members that have said so. */
@@ -59,6 +61,7 @@ export function sameView(a: ClusterView, b: ClusterView): boolean {
     a.needed === b.needed &&
     a.up === b.up &&
     a.clusterVersion === b.clusterVersion &&
+    a.keyEvents === b.keyEvents &&
     sameList(a.heldBackBy, b.heldBackBy) &&
     sameList(a.redisClusterAddresses.map(addressText), b.redisClusterAddresses.map(addressText)) &&
     sameList(a.voters, b.voters) &&

@@ -17,6 +17,7 @@ import {
 import { protectsNodes } from '../adapters/security/node-security.js';
 import { hashPassword } from '../adapters/security/passwords.js';
 import { DcacheError } from '../base/errors.js';
+import { CHANNELS_CLUSTER_VERSION, releaseOf } from '../cluster/cluster-version.js';
 import type { GroupEpoch } from '../cluster/heartbeat.js';
 import { reportLoss, type GroupLossReport } from '../cluster/loss-report.js';
 import type { MapReport } from '../cluster/map-report.js';
@@ -151,12 +152,24 @@ export class NodeAdmin implements ClusterAdmin {
     );
   }
 
+  /** @param there asks the leader, if that is another node */
+  async setKeyEvents(letters: string, there: (clientAddress: string) => Promise<void>): Promise<void> {
+    this.requireChannels('keyspace notifications');
+    await this.atLeader((control) => control.setKeyEvents(letters), there);
+  }
+
   findScript(digest: string): Uint8Array | undefined {
     return this.parts.scripts.find(digest);
   }
 
   scrub(): ScrubRun {
     return this.parts.plane.scrub();
+  }
+
+  private requireChannels(what: string): void {
+    if ((this.parts.plane.currentView?.clusterVersion ?? 0) >= CHANNELS_CLUSTER_VERSION) return;
+    const needed = `${what} need release ${releaseOf(CHANNELS_CLUSTER_VERSION)} on all nodes`;
+    throw new DcacheError('INVALID_ARGUMENT', `${needed}: dcache cluster status names those that are older`);
   }
 
   /** A leader of an earlier release could only say that it does not know the request. */

@@ -60,6 +60,7 @@ export class EccPlane implements NodePlane {
       processorMs,
       compression: compressionOf(config.compression),
       scripts,
+      watch: parts.watch,
       files: new SnapshotFolder(snapshotFolder(config.dataFolder)),
       recoveryRate: settings.recoveryRate,
       memoryRules: config.memoryRules,

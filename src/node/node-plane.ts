@@ -8,6 +8,7 @@ import type { Metrics } from '../base/metrics.js';
 import type { Speaker } from '../cluster/speaker.js';
 import type { RpcServer } from '../actors/rpc-server.js';
 import type { ScriptEngine } from '../store/scripts.js';
+import type { KeyWatch } from '../store/watch/key-watch.js';
 import type { NodeConfig } from './config.js';
 
 export interface NodePlane {
@@ -31,6 +32,7 @@ export interface NodePlaneParts {
   readonly speaker: Speaker;
   readonly security: Security;
   readonly scripts: ScriptEngine;
+  readonly watch: KeyWatch;
   /** The lease that the control thread publishes (actors/control/lease-memory.ts). */
   readonly lease: SharedArrayBuffer;
   /** Undefined until the control thread is up. */

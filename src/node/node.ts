@@ -36,6 +36,7 @@ import { Access } from '../service/access.js';
 import type { Connected } from '../service/activity/connected-clients.js';
 import { KeyLookup } from '../service/key-lookup.js';
 import { TopologyNews, topologyOf } from '../service/topology.js';
+import { KeyWatch } from '../store/watch/key-watch.js';
 import { ActivityWatch } from './activity-watch.js';
 import { NodeAdmin } from './cluster-admin.js';
 import type { NodeConfig } from './config.js';
@@ -124,7 +125,8 @@ export class Node {
       onRefused: (reason) => this.metrics.counter('refusedConnections', { reason }).add(),
       clusterVersion: () => this.view?.clusterVersion ?? 0,
     });
-    this.scripts = new NodeScripts(logger.child('scripts'));
+    const watch = new KeyWatch();
+    this.scripts = new NodeScripts(logger.child('scripts'), watch);
     const parts: NodePlaneParts = {
       config,
       logger,
@@ -133,6 +135,7 @@ export class Node {
       lease: this.lease,
       security: this.security,
       scripts: this.scripts.engine,
+      watch,
       control: () => this.control?.ref,
       onFailure: (error) => this.fail(error),
     };
@@ -175,6 +178,8 @@ export class Node {
       ownAddress: speaker.clientAddress,
       dialer: this.security.dialer,
       logger: logger.child('pubsub'),
+      watch,
+      setKeyEvents: (letters, there) => this.admin.setKeyEvents(letters, there),
     });
     this.clientServer = new ClientServer(
       service,
@@ -370,6 +375,7 @@ export class Node {
     if (told !== this.loggedView) this.logger.info({ role, term, leader, up, size }, 'view of the cluster changed');
     this.loggedView = told;
     this.starts.onView(view);
+    this.pubSub.notifications.onSetting(view.keyEvents ?? '');
     this.activity.events.onView(view, Date.now());
     this.listener.onView(view, this.store.ecc);
   }

@@ -16,6 +16,7 @@ import type { ClusterView } from '../cluster/view.js';
 import type { Caller, KvRequest } from '../store/requests.js';
 import { SegmentKvStore } from '../store/segment-kv-store.js';
 import type { SegmentStore } from '../store/segment-store.js';
+import { KeyNews } from '../store/watch/key-news.js';
 import { compressionOf } from './config.js';
 import type { NodePlane, NodePlaneParts } from './node-plane.js';
 
@@ -29,7 +30,7 @@ export class RaftPlane implements NodePlane, DataPlane {
   private readonly compression: Compression;
   private readonly kvStore: SegmentKvStore;
 
-  constructor({ config, logger, metrics, control, security, scripts, onFailure }: NodePlaneParts) {
+  constructor({ config, logger, metrics, control, security, scripts, watch, onFailure }: NodePlaneParts) {
     this.forwarder = new SessionForwarder(() => this.currentView?.clusterId ?? '', security.dialer);
     const submit = (requests: ControlRequests, onTaken: () => void): void => {
       const buffers = requests.proposals.map(({ data }) => data.buffer);
@@ -45,7 +46,8 @@ export class RaftPlane implements NodePlane, DataPlane {
       submit,
     });
     this.compression = compression;
-    const store: SegmentKvStore = new SegmentKvStore({ packer: compression.packer });
+    const news = new KeyNews(watch);
+    const store: SegmentKvStore = new SegmentKvStore({ packer: compression.packer, news });
     this.kvStore = store;
     const stateMachine = new StateMachine(store);
     this.router = new Router({
@@ -57,6 +59,7 @@ export class RaftPlane implements NodePlane, DataPlane {
       logger: logger.child('router'),
       compression,
       scripts,
+      news,
       submit,
     });
     this.dataSide = new DataSide({

@@ -43,6 +43,7 @@ export class Access {
   readonly logins: Logins;
   private users = new Map<string, User>();
   private known: boolean;
+  private readonly listeners = new Set<() => void>();
   private waiting = new Set<() => void>();
 
   /** @param isKnown false: not before `setUsers` */
@@ -87,13 +88,19 @@ export class Access {
     });
   }
 
+  /** Calls `listener` after each change of the users, until the function that it returns is called. */
+  listen(listener: () => void): () => void {
+    this.listeners.add(listener);
+    return () => void this.listeners.delete(listener);
+  }
+
   /** From now on. */
   setUsers(users: Users): void {
     this.users = new Map(users.map((user) => [user.name, user]));
     this.known = true;
     const { waiting } = this;
     this.waiting = new Set();
-    for (const then of waiting) then();
+    for (const then of [...waiting, ...this.listeners]) then();
   }
 
   get all(): readonly User[] {

@@ -3,6 +3,7 @@ import type { DataPlane } from '../actors/data/data-plane.js';
 import type { Mode } from '../base/ids.js';
 import { EMPTY_MAP, primaryOf } from '../cluster/cluster-map.js';
 import { reportMap, type MapReport } from '../cluster/map-report.js';
+import { partitionOfSlot, slotOf } from '../cluster/slots.js';
 
 /** Where a client can send its requests. Addresses are host:port of client ports. */
 export interface Topology {
@@ -51,6 +52,13 @@ export function topologyOf(
     lossGenerations: groups.map(({ lossGeneration }) => lossGeneration),
     clusterId: currentView?.clusterId ?? '',
   };
+}
+
+/** Client address of the node that decides the writes to `key`; empty while none is known. */
+export function leaderOfKey({ leader, k, primaries }: Topology, key: Uint8Array): string {
+  if (k === 0 || primaries.length === 0) return leader;
+  const { group, position } = partitionOfSlot(slotOf(key), primaries.length / k, k);
+  return primaries[group * k + position] ?? '';
 }
 
 /** Where requests should go, told to whoever listens each time that it changes. */

@@ -86,6 +86,17 @@ export interface Script {
   readonly readsOnly: boolean;
 }
 
+/** Redis' letters: any type, strings, lists, sets, hashes, sorted sets, streams; expired, evicted, new. */
+export type EventClass = 'g' | '$' | 'l' | 's' | 'h' | 'z' | 't' | 'x' | 'e' | 'n';
+
+/** Something that has happened to a key (watch/key-events.ts). */
+export interface KeyEvent {
+  readonly of: EventClass;
+  readonly name: string;
+  /** As the store has it. */
+  readonly key: Uint8Array;
+}
+
 export type WriteRequest =
   | {
       readonly type: 'set';
@@ -126,6 +137,8 @@ export type WriteRequest =
       readonly requests: readonly KeyRequest[];
       /** Stands for `requests`, which are gets of the keys that it may use. Not in logs. */
       readonly script?: Script;
+      /** What the script has done whose writes these are. Where it is decided only: not in logs, nor between nodes. */
+      readonly events?: readonly KeyEvent[];
     }
   /**
    * `partition`: only that one; between nodes of ecc mode (ecc-router.ts). `database`: of Redis' clients (databases.ts); 0 if it is left out. `fromTag`: in

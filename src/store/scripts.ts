@@ -1,7 +1,7 @@
 /** Scripts as those know them who decide requests. What they are written in is the business of adapters/redis/scripts/. */
 import type { ReadKey } from './draft-store.js';
 import { DcacheError } from '../base/errors.js';
-import type { KeyRequest, KvRequest, Script, SeenKey } from './requests.js';
+import type { KeyEvent, KeyRequest, KvRequest, Script, SeenKey } from './requests.js';
 
 export type ScriptedTransaction = Extract<KvRequest, { readonly type: 'transaction' }> & { readonly script: Script };
 
@@ -19,6 +19,8 @@ export interface ScriptAnswer {
   readonly told: Uint8Array;
   /** What it has done. */
   readonly requests: readonly KeyRequest[];
+  /** The same for those who listen; left out while nobody does. */
+  readonly events?: readonly KeyEvent[];
   /** The script has passed its bounds, and nothing of it may remain: what has run since `begin` has to run again without it. */
   readonly isStopped: boolean;
 }

@@ -30,6 +30,7 @@ import { cutSnapshot } from './snapshot.js';
 import { hashOfStore } from './state-hash.js';
 import type { KvStore, StoreRestore, StoreSnapshot, StoreStats } from './store.js';
 import { Uploads } from './uploads.js';
+import type { KeyNews } from './watch/key-news.js';
 
 /** Layout and length of keys are for tests; a cluster has the standard ones, the same on every node. */
 export interface SegmentKvStoreOptions {
@@ -37,6 +38,7 @@ export interface SegmentKvStoreOptions {
   readonly maxKeyBytes?: number;
   /** Knows with what values are packed. */
   readonly packer?: ValuePacker;
+  readonly news?: KeyNews;
 }
 
 /** Work on expired values, cleaning and a lowered cap that each call of `advanceTime` may do: a pause of about a millisecond. */
@@ -209,10 +211,13 @@ export class SegmentKvStore implements KvStore {
     this.founded = state.founded;
     this.lastVersion = state.lastVersion;
     this.uploads.restore(state.uploads);
+    this.options.news?.watch.onAllChanged();
   }
 
   private newStore(seed: HashSeed): SegmentStore {
-    return new SegmentStore({ ...this.options, hash: new SipKeyHash(seed), pool: this.pool });
+    const store = new SegmentStore({ ...this.options, hash: new SipKeyHash(seed), pool: this.pool });
+    store.values.news = this.options.news;
+    return store;
   }
 
   /** Puts an empty store, with the same time and cap, in the place of the old one. */
@@ -222,6 +227,7 @@ export class SegmentKvStore implements KvStore {
     this.segments.setCap(before.cap.maxBytes, before.cap.policy);
     this.segments.tick(before.clockMs, 0);
     before.dispose();
+    this.options.news?.watch.onAllChanged();
   }
 
   /** The value that was just found is warm. Which values are is part of the replicated state, so it goes through the log. */

@@ -545,6 +545,9 @@ export class SegmentStore {
     const { partition, refs } = this;
     const old = partition.find(tag, key, 0, key.length);
     let expiringBytes = expiresAtMs > 0 ? totalBytes : 0;
+    // In raft mode nobody has removed what is over before it is written to.
+    const oldEndMs = old === 0 ? 0 : partition.found.expiresAtMs;
+    if (oldEndMs > 0 && oldEndMs <= this.clock) this.values.tellEnd(partition.found, 'expire');
     if (old !== 0 && partition.found.kind === RECORD_HASH_HEAD) {
       partition.readAt(old, this.view);
       if (!this.values.isWhole(tag, this.view)) {

@@ -15,6 +15,7 @@ import type { PartitionStore } from './partition-store.js';
 import type { Placement } from './placement.js';
 import {
   copyBytes,
+  beginsKey,
   isHead,
   largestValueBytes,
   RECORD_FRAGMENT,
@@ -29,6 +30,7 @@ import {
   type RecordView,
 } from './record.js';
 import type { PinnedValue } from './requests.js';
+import type { KeyNews } from './watch/key-news.js';
 
 /** A fragment is at least this long, and as its key, unless it is the last: a shorter end of a segment stays empty. */
 export const MIN_FRAGMENT_BYTES = 2048;
@@ -49,6 +51,8 @@ export interface FragmentRun {
 }
 
 export class Values {
+  /** Hears of each key that changes or ends. No part of the state. */
+  news: KeyNews | undefined;
   private readonly store: PartitionStore;
   private readonly commands: LocationCommands;
   private readonly placement: Placement;
@@ -139,6 +143,7 @@ export class Values {
    */
   put(key: Uint8Array, to: Location, tag: number, supersedes: RecordRefs, expiringBytes: number): void {
     this.commands.put(to, tag, supersedes);
+    this.news?.onPut(key, supersedes.count === 0);
     // After the command: at the begin of each one, the counters are those of the commands before.
     if (supersedes.count === 0) {
       this.keyTotal++;
@@ -170,6 +175,7 @@ export class Values {
    * which are over like a value whose time has run out (expirer.ts).
    */
   remove(tag: number, location: Location, view: RecordView, reason: RemoveReason): number {
+    this.tellEnd(view, reason);
     if (view.kind === RECORD_HASH_HEAD && !this.isWhole(tag, view)) return this.leaveRemains(tag, location, view);
     // What was flushed is not counted any more.
     const isCounted = view.kind !== RECORD_REMAINS && !this.store.isFlushed(view);
@@ -183,6 +189,12 @@ export class Values {
     this.markedKeys = marked;
     if (expires) this.expiringBytesTotal -= bytes;
     return bytes;
+  }
+
+  /** The value whose first record is `view` is about to end. What a flush or an earlier end has left is no key any more. */
+  tellEnd(view: RecordView, reason: RemoveReason): void {
+    if (this.news?.watch.isEmpty !== false || !beginsKey(view.kind) || this.store.isFlushed(view)) return;
+    this.news.onEnded(view.key(), reason);
   }
 
   private markedWithout({ bytes, keyStart, keyEnd }: RecordView): MarkedCounts {

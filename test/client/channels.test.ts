@@ -2,14 +2,14 @@
 import { afterEach, expect, test } from 'vitest';
 import { ClientServer } from '../../src/adapters/grpc/client-server.js';
 import { LargeValueBudgets } from '../../src/adapters/grpc/session-uploads.js';
-import { PubSub } from '../../src/adapters/pubsub/pubsub.js';
-import { PLAIN } from '../../src/adapters/security/dialer.js';
 import { NULL_LOGGER } from '../../src/base/log.js';
 import { DcacheClient } from '../../src/client/client.js';
 import { bufferCodec, jsonCodec } from '../../src/client/codec.js';
 import type { User } from '../../src/cluster/users.js';
 import { Access } from '../../src/service/access.js';
+import { TopologyNews } from '../../src/service/topology.js';
 import { FakeCache, NO_ADMIN } from '../support/fake-cache.js';
+import { newPubSub } from '../support/fake-pubsub.js';
 import { freePorts } from '../support/free-ports.js';
 import { raftTopology } from '../support/topology.js';
 import { waitFor } from '../support/wait-for.js';
@@ -29,12 +29,7 @@ async function openNodes(count: number, access?: Access): Promise<readonly Door[
   const topology = { ...raftTopology(nodes), clusterId: 'c'.repeat(32) };
   const open = async (address: string): Promise<Door> => {
     const { service } = new FakeCache(() => Promise.reject(new Error('nobody asks')), topology, access);
-    const pubSub = new PubSub({
-      topology: { current: topology },
-      ownAddress: address,
-      dialer: PLAIN,
-      logger: NULL_LOGGER,
-    });
+    const pubSub = newPubSub(new TopologyNews(() => topology), address);
     const server = new ClientServer(
       service,
       NO_ADMIN,

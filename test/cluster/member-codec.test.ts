@@ -9,7 +9,7 @@ import {
   encodeMemberCommand,
   encodeMembers,
 } from '../../src/cluster/member-codec.js';
-import { NO_MEMBERS } from '../../src/cluster/members.js';
+import { applyMemberCommand, NO_MEMBERS } from '../../src/cluster/members.js';
 import { member, someCommand, someMember, someMembers } from './some-members.js';
 
 /** For each format, what it encodes and both directions. */
@@ -69,8 +69,16 @@ test('names, raft ids and cluster ids that cannot be are refused', () => {
   expect(() => decodeMemberCommand(withSpaceInName)).toThrow('not a node id');
 });
 
+test('which events of keys are published outlives the log, in a format that is written only then', () => {
+  const before = { ...NO_MEMBERS, version: 5 };
+  const command = decodeMemberCommand(encodeMemberCommand({ type: 'key-events', letters: 'xE' }));
+  const after = encodeMembers(applyMemberCommand(before, command));
+  expect(decodeMembers(after)).toEqual({ ...before, keyEvents: 'xE' });
+  expect([encodeMembers(before)[0], after[0]]).toEqual([4, 5]);
+});
+
 test('a later format is refused by number', () => {
-  expect(() => decodeMembers(Uint8Array.of(5))).toThrow('list of nodes of format 5, this version reads 1 to 4');
+  expect(() => decodeMembers(Uint8Array.of(6))).toThrow('list of nodes of format 6, this version reads 1 to 5');
 });
 
 test('until the cluster goes on to a second version, the list has the form that the first release reads', () => {

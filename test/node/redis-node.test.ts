@@ -1,6 +1,4 @@
 /** Whom the Redis port of a node serves. */
-import { PubSub } from '../../src/adapters/pubsub/pubsub.js';
-import { PLAIN } from '../../src/adapters/security/dialer.js';
 import { NodeScripts } from '../../src/adapters/redis/scripts/node-scripts.js';
 import { NULL_LOGGER } from '../../src/base/log.js';
 import { expect, test } from 'vitest';
@@ -8,6 +6,7 @@ import { resolveConfig } from '../../src/node/config.js';
 import { describeNode } from '../../src/node/redis-node.js';
 import type { NodeOptions } from '../../src/node/node-options.js';
 import { FakeCache } from '../support/fake-cache.js';
+import { newPubSub } from '../support/fake-pubsub.js';
 
 const TLS = { tlsCert: 'n1.pem', tlsKey: 'n1-key.pem', tlsCa: 'ca.pem' };
 
@@ -31,7 +30,7 @@ test.each<[string, NodeOptions, boolean]>([
     service,
     config.redisListen ?? '',
     new NodeScripts(NULL_LOGGER),
-    new PubSub({ topology: service.topology, ownAddress: '', dialer: PLAIN, logger: NULL_LOGGER }),
+    newPubSub(service.topology),
   );
   expect(servesUsersOnly).toBe(isForUsers);
 });

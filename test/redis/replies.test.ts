@@ -1,8 +1,10 @@
 /** The replies of every command, byte for byte: but for ours.ts those of Redis 7.0.15, from which the scripts were made. */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { COMMANDS } from '../../src/adapters/redis/command-table.js';
+import { WITNESSES } from '../../src/adapters/redis/scripts/command-events.js';
 import type { ProcessCluster } from '../support/process-cluster.js';
 import { RedisSocket } from '../support/redis-socket.js';
+import { testAcrossNodes } from './across-nodes.js';
 import { SHAPES, someFollower, startUnhurried } from './redis-cluster.js';
 import { CONNECTION } from './scripts/connection.js';
 import { DATABASES } from './scripts/databases.js';
@@ -45,6 +47,13 @@ test('the scripts have every command', () => {
   expect([...COMMANDS.keys()].filter((name) => !asked.has(name) && !others.includes(name))).toEqual([]);
 });
 
+test('each command that decides what it writes says which events it has', () => {
+  const deciding = [...COMMANDS.values()].filter(
+    ({ plan, course, flags }) => !plan && course && flags.includes('write'),
+  );
+  expect(deciding.map(({ name }) => name).filter((name) => !WITNESSES.has(name))).toEqual([]);
+});
+
 describe.each(SHAPES)('in %s', (_, shape) => {
   let cluster: ProcessCluster | undefined;
   let address = '';
@@ -85,6 +94,8 @@ describe.each(SHAPES)('in %s', (_, shape) => {
     });
     expect(together).toEqual(lines);
   });
+
+  describe('across nodes', () => testAcrossNodes(() => cluster ?? expect.fail('it has started')));
 
   test('HELLO 3 changes what replies look like', async () => {
     await connected(async (socket) => {

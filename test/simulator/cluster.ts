@@ -36,6 +36,7 @@ export class SimCluster {
   start(): void {
     for (const node of this.world.nodes) node.start();
     for (const client of this.clients) client.start();
+    this.world.queue.start();
     this.mishaps.start();
     this.userChanges.start();
   }

@@ -17,6 +17,7 @@ import { RpcServer, type KvPlane } from '../../src/actors/rpc-server.js';
 import { TopologyNews, topologyOf } from '../../src/service/topology.js';
 import type { MemoryRules } from '../../src/store/memory-cap.js';
 import type { KvReply, KvRequest } from '../../src/store/requests.js';
+import { KeyWatch } from '../../src/store/watch/key-watch.js';
 import type { WallClock } from './clock.js';
 import { CrashedInWrite, type SimDisk } from './disk.js';
 import type { FaultCounts } from './fault-counts.js';
@@ -42,6 +43,7 @@ export interface LifeWorld extends PeerWorld, RequestWorld {
   readonly logger: Logger;
   readonly mode: SimMode;
   onEvent(host: string, event: ControlEvent): void;
+  onLife(life: Life): void;
   /** Its life is over. */
   onEnded(host: string): void;
 }
@@ -75,6 +77,7 @@ export class Life implements PeerListener {
   readonly control: ControlActor;
   readonly plane: SimPlane;
   readonly transport: SimPeerTransport;
+  readonly watch = new KeyWatch();
   private readonly service: RpcServer;
   /** As the main thread knows it. */
   view: ClusterView | undefined;
@@ -115,6 +118,7 @@ export class Life implements PeerListener {
       thread: this.dataThread,
       prng,
       memoryRules,
+      watch: this.watch,
       clusterId: () => this.view?.clusterId ?? '',
       submit: (requests, onTaken) => this.submit(requests, onTaken),
       tellControl: (task) => this.toControl.send(() => task(this.control)),
@@ -149,6 +153,11 @@ export class Life implements PeerListener {
     );
     this.transport.serve(this.control);
     this.beat();
+    world.onLife(this);
+  }
+
+  get topology(): TopologyNews {
+    return this.service.topology;
   }
 
   private beat(): void {
@@ -242,7 +251,7 @@ export class Life implements PeerListener {
       },
     };
     const topology = new TopologyNews(() =>
-      topologyOf(mode, { currentView: this.view, map: undefined, appliedIndex: 0 }),
+      topologyOf(mode, { currentView: this.view, map: this.plane.map, appliedIndex: 0 }),
     );
     return new RpcServer(plane, topology, NULL_METRICS);
   }
@@ -275,6 +284,7 @@ export class Life implements PeerListener {
   private onEvents(events: readonly ControlEvent[]): void {
     for (const event of events) if (event.type === 'view') this.view = event.view;
     this.plane.onEvents(events);
+    if (events.some(({ type }) => type === 'view' || type === 'map')) this.topology.maybeTell();
   }
 
   private check(event: ControlEvent): void {

@@ -12,6 +12,7 @@ import type { DictionaryCommand } from '../../src/cluster/dictionaries.js';
 import { decodeDictionaryCommand } from '../../src/cluster/dictionary-codec.js';
 import type { ValuePacker } from '../../src/compression/value-packer.js';
 import type { Entry } from '../../src/raft/types.js';
+import { KeyNews } from '../../src/store/watch/key-news.js';
 import { MapStore } from '../oracle/map-store.js';
 import type { Caller, KvRequest, WriteReply } from '../../src/store/requests.js';
 import { SegmentKvStore } from '../../src/store/segment-kv-store.js';
@@ -60,12 +61,13 @@ class WatchedStateMachine extends StateMachine {
 }
 
 /** Both keep the same promises: what fails on one alone is a defect of the store. */
-function newStore(kind: StoreKind, packer: ValuePacker): KvStore {
-  return kind === 'map' ? new MapStore() : new SegmentKvStore({ packer });
+function newStore(kind: StoreKind, packer: ValuePacker, news: KeyNews): KvStore {
+  return kind === 'map' ? new MapStore() : new SegmentKvStore({ packer, news });
 }
 
 /** Put together as in src/node/raft-plane.ts. */
 class RaftSimPlane implements SimPlane {
+  readonly map = undefined;
   readonly stateMachine: StateMachine;
   private readonly router: Router;
   private readonly compression: Compression;
@@ -80,7 +82,8 @@ class RaftSimPlane implements SimPlane {
       stores: () => (store instanceof SegmentKvStore ? [store.segmentStore] : []),
     });
     this.compression = compression;
-    const store = newStore(world.parameters.store, compression.packer);
+    const news = new KeyNews(parts.watch);
+    const store = newStore(world.parameters.store, compression.packer, news);
     this.stateMachine = new WatchedStateMachine(host, world.invariants, store);
     this.router = new Router({
       stateMachine: this.stateMachine,
@@ -92,6 +95,7 @@ class RaftSimPlane implements SimPlane {
       logger: world.logger.child(`${host} router`),
       compression,
       scripts: SCRIPTS,
+      news,
       submit,
     });
     this.compression.start();

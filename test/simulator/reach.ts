@@ -12,6 +12,10 @@ const IN_ANY_MODE = [
   'hashes of several buckets read',
   'scripts carried out',
   'keys moved between databases',
+  'queues found linearizable',
+  'waits served after a take-over',
+  'waits served in their order',
+  'ends of keys told',
 ] as const;
 /** Memory caps are drawn in ecc mode only. */
 const IN_ECC_MODE = ['writes refused for want of memory'] as const;

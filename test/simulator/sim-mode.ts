@@ -11,6 +11,7 @@ import type { Heartbeat } from '../../src/cluster/heartbeat.js';
 import type { Speaker } from '../../src/cluster/speaker.js';
 import type { MemoryRules } from '../../src/store/memory-cap.js';
 import type { PeerMessage } from '../../src/raft/messages.js';
+import type { KeyWatch } from '../../src/store/watch/key-watch.js';
 import type { WallClock } from './clock.js';
 import type { SimDisk } from './disk.js';
 import type { FaultKind } from './fault-counts.js';
@@ -18,7 +19,7 @@ import type { Mishap } from './mishap-kinds.js';
 import type { SimThread } from './thread.js';
 
 /** The data side of one life, on its main thread. */
-export type SimPlane = Pick<DataPlane, 'ask' | 'readAtOnce' | 'onEvents' | 'leave' | 'drain' | 'stop'>;
+export type SimPlane = Pick<DataPlane, 'ask' | 'readAtOnce' | 'onEvents' | 'leave' | 'drain' | 'stop' | 'map'>;
 
 export interface PlaneParts {
   readonly host: string;
@@ -28,6 +29,7 @@ export interface PlaneParts {
   readonly thread: SimThread;
   readonly prng: Prng;
   readonly memoryRules: MemoryRules;
+  readonly watch: KeyWatch;
   /** Whose the node is, as its main thread knows it; empty until then. */
   readonly clusterId: () => string;
   /** To the control side, which calls `onTaken` when it has handled them. */

@@ -13,11 +13,12 @@ import { DatabaseWatch } from './databases.js';
 import { SimDisk } from './disk.js';
 import { EccMode } from './ecc/ecc-mode.js';
 import { ExpiryWatch } from './expiry-watch.js';
+import { QueueClients } from './queues/queue-clients.js';
 import { TwinWatch } from './twins.js';
 import { HashWorkload } from './hashes.js';
 import { FaultCounts } from './fault-counts.js';
 import { Invariants, KEEPS_TO_ITSELF } from './invariants.js';
-import type { LifeWorld } from './life.js';
+import type { Life, LifeWorld } from './life.js';
 import { Machines } from './machines.js';
 import { MakerWatch } from './makers.js';
 import { maybeMove } from './moving.js';
@@ -61,6 +62,7 @@ export class World implements LifeWorld {
   readonly twins: TwinWatch;
   readonly makers: MakerWatch;
   readonly hashes: HashWorkload;
+  readonly queue: QueueClients;
   readonly databases: DatabaseWatch;
   readonly expiry = new ExpiryWatch((invariant, details) => this.invariants.fail(invariant, details));
   readonly users = new UserWatch((invariant, details) => this.invariants.fail(invariant, details));
@@ -103,6 +105,7 @@ export class World implements LifeWorld {
     const fail = (invariant: string, details: string): void => this.invariants.fail(invariant, details);
     this.makers = new MakerWatch(this.reach, fail);
     this.hashes = new HashWorkload(this.reach, fail);
+    this.queue = new QueueClients(this, new Prng(seed ^ 0x11575));
     this.mode = ecc === undefined ? new RaftMode(this) : new EccMode(this, ecc);
     this.nodes = defaultFounders(parameters.nodes).map(({ nodeId }) => {
       const prng = this.prng.fork();
@@ -239,6 +242,10 @@ export class World implements LifeWorld {
       default:
         this.trace.record(nowMs, host, event.type, event.ticket, event.reason);
     }
+  }
+
+  onLife(life: Life): void {
+    this.queue.onLife(life);
   }
 
   onEnded(host: string): void {

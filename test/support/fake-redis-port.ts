@@ -1,14 +1,14 @@
 /** The Redis port of a node whose cache a test makes up. */
 import type { RedisNode } from '../../src/adapters/redis/redis-client.js';
 import type { SlotOwners } from '../../src/adapters/redis/slot-owners.js';
-import { PubSub } from '../../src/adapters/pubsub/pubsub.js';
-import { PLAIN } from '../../src/adapters/security/dialer.js';
 import { NodeScripts } from '../../src/adapters/redis/scripts/node-scripts.js';
 import { RedisServer } from '../../src/adapters/redis/redis-server.js';
 import { NULL_LOGGER } from '../../src/base/log.js';
 import type { RpcServer } from '../../src/actors/rpc-server.js';
 import type { Access } from '../../src/service/access.js';
+import { KeyWatch } from '../../src/store/watch/key-watch.js';
 import { FakeCache } from './fake-cache.js';
+import { newPubSub } from './fake-pubsub.js';
 import { RedisSocket } from './redis-socket.js';
 import type { Execute } from './callers.js';
 
@@ -20,7 +20,7 @@ function describeNode(service: RpcServer, scripts: NodeScripts, owners: SlotOwne
     service,
     ...identity,
     scripts,
-    pubSub: new PubSub({ topology: service.topology, ownAddress: '', dialer: PLAIN, logger: NULL_LOGGER }),
+    pubSub: newPubSub(service.topology, '', scripts.engine.watch),
     evictionPolicy: 'noeviction',
     maxMemoryBytes: Infinity,
     usedMemoryBytes: 0,
@@ -30,7 +30,9 @@ function describeNode(service: RpcServer, scripts: NodeScripts, owners: SlotOwne
 
 export class FakeRedisPort {
   readonly server: RedisServer;
-  readonly scripts = new NodeScripts(NULL_LOGGER);
+  /** For a store whose changes clients are to hear of. */
+  readonly watch = new KeyWatch();
+  readonly scripts = new NodeScripts(NULL_LOGGER, this.watch);
   readonly cache: FakeCache;
   private readonly clients: RedisSocket[] = [];
   private port = 0;

@@ -198,6 +198,11 @@ export class ControlActor implements PeerHandler {
     await this.placed().leading().membership.expect(nodeId);
   }
 
+  /** Changes which events of keys are published; the cluster has a version that knows it. */
+  async setKeyEvents(letters: string): Promise<void> {
+    await this.placed().leading().membership.setKeyEvents(letters);
+  }
+
   /** Changes a user, or adds one. Resolves when that is in force; rejects as UserAdmin does. */
   async changeUser(change: UserChange): Promise<void> {
     await this.placed().leading().users.change(change);

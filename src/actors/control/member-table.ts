@@ -35,6 +35,10 @@ export class MemberTable {
     return this.members.founders;
   }
 
+  get keyEvents(): string | undefined {
+    return this.members.keyEvents;
+  }
+
   /** Of the cluster; see cluster/cluster-version.ts. */
   get version(): number {
     return this.members.version;

@@ -261,6 +261,14 @@ export class Membership {
     return this.waiters.until(() => members.expected.includes(nodeId));
   }
 
+  /** Resolves when it is in force here. */
+  async setKeyEvents(letters: string): Promise<void> {
+    const { members } = this.parts;
+    const before = members.snapshot();
+    this.proposeCommandOrThrow({ type: 'key-events', letters });
+    return this.waiters.until(() => members.snapshot() !== before && members.keyEvents === letters);
+  }
+
   private observe(): MembershipObservation {
     const { raft, tickMs } = this.parts;
     const { voters, votersOutgoing, learners } = this.parts.confState();

@@ -89,6 +89,7 @@ export function buildView(parts: ViewParts): ClusterView {
     members: members.list,
     voters: confState.voters,
     clusterVersion: members.version,
+    keyEvents: members.keyEvents,
     ...(parts.hearsay ?? { heldBackBy: [], redisClusterAddresses: [] }),
   };
   if (founding !== undefined) {

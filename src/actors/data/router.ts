@@ -16,6 +16,7 @@ import { sameRules, type MemoryRules } from '../../store/memory-cap.js';
 import { isWrite, type KeyWrite, type KvReply, type KvRequest } from '../../store/requests.js';
 import { isScripted, noScripts, type ScriptEngine } from '../../store/scripts.js';
 import type { StoreStats } from '../../store/store.js';
+import type { KeyNews } from '../../store/watch/key-news.js';
 import type { Compression } from '../compression/compression.js';
 import type { ControlRequests } from '../control/control-options.js';
 import type { ControlEvent } from '../control/events.js';
@@ -71,6 +72,8 @@ export interface RouterParts extends RequestRouterParts {
   readonly compression?: Pick<Compression, 'writes' | 'repacking' | 'onApplied'>;
   /** Undefined: scripts are refused. */
   readonly scripts?: ScriptEngine | undefined;
+  /** That of the store; undefined: nobody hears of keys. */
+  readonly news?: KeyNews;
   /** How large values are cut; by LIMITS if left out. */
   readonly pieceSizes?: PieceSizes;
   readonly logger: Logger;
@@ -96,6 +99,8 @@ export class Router extends RequestRouter<RouterParts> {
   private readonly clock: PacedClock;
   /** Of the last leader that this node has heard of. */
   private leaderTerm = 0;
+  /** In which this process has proposed entries that may still be applied: it tells what they do to keys (I25). */
+  private readonly ownTerms = new Set<number>();
   private reportedApplied = 0;
   /** While a report of what has been applied is to leave by itself. */
   private cancelReport: (() => void) | undefined;
@@ -111,7 +116,9 @@ export class Router extends RequestRouter<RouterParts> {
     // Before it has taken over, it may know dictionaries that are dropped in the log (I22).
     const pack = (write: KeyWrite): KeyWrite =>
       this.hasTakenOver ? (parts.compression?.writes.of(write) ?? write) : write;
-    this.writes = new WritePath(parts.pieceSizes, pack);
+    this.writes = new WritePath(parts.pieceSizes, pack, (request, reply) =>
+      parts.news?.onWrite(request, reply, parts.stateMachine.store.timeMs),
+    );
     this.reads = new ReadPath((read) => this.answer(read));
     const { scripts: engine, stateMachine } = parts;
     this.scripts =
@@ -184,6 +191,7 @@ export class Router extends RequestRouter<RouterParts> {
         return;
       case 'proposed':
         if (event.ticket === this.upkeep?.ticket) this.upkeep.index = event.index;
+        this.ownTerms.add(event.term);
         this.writes.onProposed(event.ticket, event.index, event.term);
         return;
       case 'not-proposed':
@@ -221,7 +229,9 @@ export class Router extends RequestRouter<RouterParts> {
     for (const entry of entries) {
       const replies = stateMachine.apply(entry);
       this.writes.onApplied(entry.index, entry.term, replies);
+      this.parts.news?.onApplied(this.ownTerms.has(entry.term));
     }
+    for (const term of this.ownTerms) if (term < stateMachine.appliedTerm) this.ownTerms.delete(term);
     this.parts.compression?.onApplied(stateMachine.appliedIndex);
     this.onAppliedUpTo(stateMachine.appliedIndex);
     this.flushLater();

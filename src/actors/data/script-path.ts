@@ -9,7 +9,14 @@ import { toLatin1 } from '../../base/bytes.js';
 import type { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import type { ReadKey } from '../../store/draft-store.js';
-import { type Caller, type KeyRequest, type KvReply, type KvRequest, requestBytes } from '../../store/requests.js';
+import {
+  type Caller,
+  type KeyEvent,
+  type KeyRequest,
+  type KvReply,
+  type KvRequest,
+  requestBytes,
+} from '../../store/requests.js';
 import type { ScriptedTransaction, ScriptEngine } from '../../store/scripts.js';
 import type { PendingRequest } from './request-router.js';
 
@@ -100,6 +107,7 @@ export class ScriptPath {
     engine.begin(read, timeMs());
     const answers: KvReply[] = [];
     const requests: KeyRequest[] = [];
+    const events: KeyEvent[] = [];
     for (const [place, pending] of scripts.entries()) {
       const answer = engine.run(pending.request.script, pending.request.requests);
       const reply: KvReply = { type: 'transaction', replies: [], told: answer.told };
@@ -109,10 +117,11 @@ export class ScriptPath {
       }
       answers.push(reply);
       requests.push(...answer.requests);
+      for (const event of answer.events ?? []) events.push(event);
     }
     const { key } = scripts[0]?.request ?? {};
     if (key === undefined) return;
-    const request = { type: 'transaction', key, unchanged: engine.seen, requests } as const;
+    const request = { type: 'transaction', key, events, unchanged: engine.seen, requests } as const;
     if (scripts.length > 1 && requestBytes(request) > LIMITS.maxTransactionBytes) {
       const half = scripts.length >> 1;
       this.waiting.unshift(...scripts.slice(half));

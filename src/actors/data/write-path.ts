@@ -41,6 +41,8 @@ export class WritePath {
   private queue: PendingWrite[] = [];
   private readonly uploads: UploadQueue;
   private readonly pack: (write: KeyWrite) => KeyWrite;
+  /** Hears of each write that is applied, also if nobody waits for it any more. */
+  private readonly onDone: ((request: WriteRequest, reply: WriteReply) => void) | undefined;
   private readonly proposed = new Map<number, Proposed>();
   /**
    * By index. Several terms can be awaited at one index: an entry of a leadership that was lost may yet be committed by
@@ -52,7 +54,12 @@ export class WritePath {
   private noted = new NotedMisses(0);
 
   /** @param pack makes values smaller; they stay as they are if left out */
-  constructor(sizes: PieceSizes = PIECE_SIZES, pack = (write: KeyWrite): KeyWrite => write) {
+  constructor(
+    sizes: PieceSizes = PIECE_SIZES,
+    pack = (write: KeyWrite): KeyWrite => write,
+    onDone?: WritePath['onDone'],
+  ) {
+    this.onDone = onDone;
     this.pack = pack;
     this.uploads = new UploadQueue(sizes);
   }
@@ -176,8 +183,9 @@ export class WritePath {
       if (entry.step?.type === 'piece') this.onPieceApplied(entry.step, entry.term === term, replies[0]);
       entry.writes.forEach((write, position) => {
         const reply = replies[position];
-        if (entry.term === term && reply !== undefined) write.done(reply);
-        else write.failed(lostLeadership());
+        if (entry.term !== term || reply === undefined) return write.failed(lostLeadership());
+        this.onDone?.(write.request, reply);
+        write.done(reply);
       });
     }
     this.awaited.delete(index);

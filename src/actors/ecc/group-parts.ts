@@ -5,6 +5,7 @@ import type { Metrics } from '../../base/metrics.js';
 import type { Repacking } from '../../store/repacking.js';
 import type { KeyWrite } from '../../store/requests.js';
 import type { ScriptEngine } from '../../store/scripts.js';
+import type { KeyWatch } from '../../store/watch/key-watch.js';
 import type { PendingRequest } from '../data/request-router.js';
 import type { PieceSizes } from '../data/upload-queue.js';
 import type { Scheduler } from '../runtime/scheduler.js';
@@ -32,6 +33,8 @@ export interface NodeParts {
   newRepacking(): Repacking;
   /** Undefined: scripts are refused. */
   readonly scripts?: ScriptEngine | undefined;
+  /** Who wants to hear of keys; undefined: nobody ever does. */
+  readonly watch?: KeyWatch | undefined;
   /** Of the cluster (cluster/cluster-version.ts), as it is now. */
   clusterVersion(): number;
   readonly scheduler: Scheduler;

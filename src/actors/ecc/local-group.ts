@@ -163,6 +163,7 @@ export class LocalGroup {
       pack: (write) => this.parts.pack(write),
       packValue: (key, value) => this.parts.packValue(key, value),
       scripts: this.parts.scripts,
+      watch: this.parts.watch,
       confirmation: this.confirmation,
       decisions: new Decisions(primary, this.replica.epoch),
       rebuilder: this.recovery,

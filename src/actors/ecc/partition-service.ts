@@ -43,6 +43,8 @@ import {
   type ScriptedTransaction,
   type ScriptEngine,
 } from '../../store/scripts.js';
+import { KeyNews } from '../../store/watch/key-news.js';
+import { KeyWatch } from '../../store/watch/key-watch.js';
 import type { WriteCost } from '../../store/write-cost.js';
 import type { PendingRequest } from '../data/request-router.js';
 import { PIECE_SIZES, type PieceSizes } from '../data/upload-queue.js';
@@ -64,6 +66,7 @@ export interface PartitionServiceParts {
   packValue(key: Uint8Array, value: Uint8Array): Uint8Array | undefined;
   readonly repacking: Repacking;
   readonly scripts?: ScriptEngine | undefined;
+  readonly watch?: KeyWatch | undefined;
   readonly rebuilder: SegmentRebuilder;
   readonly lease: { readonly isHeld: boolean };
   /** Undefined: the lease is enough. */
@@ -108,6 +111,7 @@ export class PartitionService {
   private readonly parts: PartitionServiceParts;
   private readonly admission: Admission;
   private readonly awaited = new AwaitedAnswers();
+  private readonly news: KeyNews;
   private readonly uploads: LargeWrites;
   /** What is done that no request asks for. */
   readonly upkeep: PartitionUpkeep;
@@ -125,6 +129,9 @@ export class PartitionService {
   constructor(parts: PartitionServiceParts) {
     const { position, primary, repacking, decisions, rebuilder, scheduler, logger, wallMs, largestWriteBytes } = parts;
     this.parts = parts;
+    this.news = new KeyNews(parts.watch ?? new KeyWatch());
+    // Whoever waits here already has heard nothing of what the primary before has done (I24).
+    this.news.watch.onAllChanged();
     this.uploads = new LargeWrites({
       ...{ primary, decisions, scheduler, wallMs },
       sizes: parts.pieceSizes ?? PIECE_SIZES,
@@ -212,6 +219,7 @@ export class PartitionService {
   /** Something is committed, the lease or the roles have changed, or time has passed: what waited may go on. */
   onProgress(): void {
     if (this.hasEnded) return;
+    this.news.onCommitted(this.parts.primary.commitIndex);
     this.answerAwaited();
     const waiting = this.waiting;
     this.waiting = [];
@@ -292,6 +300,7 @@ export class PartitionService {
       }, request.type === 'transaction');
       const answer = whole === undefined ? result : this.uploads.answerTo(pending, request, whole, result);
       if (answer === undefined) return this.parts.scheduler.nextTurn(() => this.attempt(pending));
+      this.noteWrite(request, answer, nowMs);
       if (index > 0) pending.exposed = true;
       this.respond(pending, answer, Math.max(index, this.newestOf(request)), index > 0);
       if (index > 0) pending.placed();
@@ -347,12 +356,12 @@ export class PartitionService {
       if (!(error instanceof KeyNeeded)) throw error;
       return this.fetchKey(pending, error.key);
     }
-    const { told, requests, isStopped } = answer;
+    const { told, requests, events = [], isStopped } = answer;
     const done: KvReply = { type: 'transaction', replies: [], told };
     if (isStopped) return pending.done(done);
     const missing = requests.find((part) => decisions.segmentsNeeded(part).length > 0);
     if (missing !== undefined) return this.fetchKey(pending, missing.key);
-    const write = { type: 'transaction', key: request.key, unchanged: scripts.seen, requests } as const;
+    const write = { type: 'transaction', key: request.key, unchanged: scripts.seen, requests, events } as const;
     this.carryOutScript(pending, write, done, nowMs);
   }
 
@@ -371,6 +380,7 @@ export class PartitionService {
       return scheduler.nextTurn(() => this.attempt(pending));
     }
     if (index > 0) pending.exposed = true;
+    this.noteWrite(write, result, nowMs);
     const answer = result.type === 'transaction' ? done : result;
     this.respond(pending, answer, Math.max(index, this.newestOf(write)), index > 0);
     if (index > 0) pending.placed();
@@ -407,6 +417,7 @@ export class PartitionService {
     if (!this.parts.endsKeysAtOnce() || othersStay(primary, pending)) return this.flushFrom(pending, FIRST_TAG, 0, 0);
     decisions.forgetMisses();
     const { removed, index } = primary.endAllKeys();
+    this.news.watch.onAllChanged();
     this.parts.onChanged();
     pending.exposed = true;
     this.respond(pending, { type: 'flush', removed }, index, true);
@@ -465,9 +476,20 @@ export class PartitionService {
   }
 
   private change<Result>(work: () => Result, isOneStep = false): { readonly result: Result; readonly index: number } {
-    const changed = this.parts.primary.change(work, isOneStep);
+    const { primary } = this.parts;
+    primary.store.values.news = this.news;
+    const changed = primary.change(work, isOneStep);
+    this.news.onLogged(changed.index);
     if (changed.index > 0) this.parts.onChanged();
     return changed;
+  }
+
+  private noteWrite(request: KeyWrite, reply: KvReply, nowMs: number): void {
+    if (!this.news.watch.wantsEvents) return;
+    const { lastIndex, commitIndex } = this.parts.primary;
+    this.news.onWrite(request, reply, nowMs);
+    this.news.onLogged(lastIndex);
+    this.news.onCommitted(commitIndex);
   }
 
   private respond(pending: PendingRequest, reply: KvReply, index: number, hasCommand: boolean): void {

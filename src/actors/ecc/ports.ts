@@ -10,6 +10,7 @@ import type { DataMessage } from '../../replication/messages.js';
 import type { SegmentLayout } from '../../store/layout.js';
 import type { MemoryRules } from '../../store/memory-cap.js';
 import type { ScriptEngine } from '../../store/scripts.js';
+import type { KeyWatch } from '../../store/watch/key-watch.js';
 import type { CompressionOptions } from '../compression/compression.js';
 import type { ControlRequests } from '../control/control-options.js';
 import type { PublishedGrant } from '../control/lease-memory.js';
@@ -101,6 +102,8 @@ export interface ShardStoreParts extends ShardStoreEvents {
   readonly compression?: CompressionOptions | undefined;
   /** Undefined: scripts are refused. */
   readonly scripts?: ScriptEngine | undefined;
+  /** Who wants to hear of keys; undefined: nobody ever does. */
+  readonly watch?: KeyWatch | undefined;
   readonly files: SnapshotFiles;
   /** Most that this node sends to learners, bytes a second; Infinity: as fast as links take it. */
   readonly recoveryRate: number;

@@ -5,6 +5,7 @@
  */
 import { parseAddress } from '../../base/address.js';
 import { LIMITS } from '../../base/limits.js';
+import type { LineKeeper, Ticket } from '../../service/waiting/lines.js';
 import { Connection, type ConnectionListener, type ConnectionTimings } from '../data-link/connection.js';
 import { type Frame, LinkFault } from '../data-link/frame.js';
 import { guestGreetingFrame, type GuestGreeting, readGuestGreeting, readRefusal } from '../data-link/greeting.js';
@@ -28,7 +29,7 @@ export interface PeerLinkParts {
   readonly onOver: () => void;
 }
 
-export class PeerLink implements ConnectionListener {
+export class PeerLink implements ConnectionListener, LineKeeper {
   private readonly parts: PeerLinkParts;
   private readonly connection: Connection;
   private readonly waiting = new Map<number, (answer: Answer | undefined) => void>();
@@ -77,6 +78,14 @@ export class PeerLink implements ConnectionListener {
     this.batch.addQuestion(number, question);
     this.flushLater();
     return new Promise((resolve) => this.waiting.set(number, resolve));
+  }
+
+  async untilTurn(ticket: Ticket): Promise<boolean> {
+    return (await this.ask({ type: 'turn', ticket }))?.numbers[0] === 1;
+  }
+
+  leave(number: number): void {
+    void this.ask({ type: 'leave', number });
   }
 
   close(): void {

@@ -1,39 +1,43 @@
 /**
  * Publish and subscribe over all nodes: a message goes to whoever listens at this node, and to every other node, which hands it to those who listen there.
- * Nothing is kept.
+ * Nothing is kept. The same links carry the turns of clients that wait for keys (service/waiting).
  *
  * The rule: when somebody is told that he listens, every node that is up has a link to his. So whatever is published from then on reaches him, and messages
  * of one publisher come in order, once or not at all. Links are made with the first message, or with the first who listens; a cluster that has neither pays
  * nothing. A node that cannot be reached is tried again, and nobody waits for it.
  */
 import { setTimeout as pause } from 'node:timers/promises';
+import { eventLoopScheduler } from '../../actors/runtime/scheduler.js';
 import { DcacheError } from '../../base/errors.js';
 import type { Logger } from '../../base/log.js';
 import type { TopologyNews } from '../../service/topology.js';
+import { type LineKeeper, Lines } from '../../service/waiting/lines.js';
+import { Waits } from '../../service/waiting/waits.js';
+import type { KeyWatch } from '../../store/watch/key-watch.js';
 import type { Connection, ConnectionListener } from '../data-link/connection.js';
 import type { Dialer } from '../security/dialer.js';
 import { AnsweringEnd } from './answering-end.js';
 import { Channels, Message, type Subject, type Subscriber } from './channels.js';
+import { Notifications } from './notifications.js';
 import { MAX_PAYLOAD_BYTES, PeerLink } from './peer-link.js';
 import type { Answer, Question } from './questions.js';
-import { Waiters } from './waiters.js';
 
 /** A node that could not be reached is tried again after this. */
 const PAUSE_MS = 500;
 /** While somebody listens here, nodes without a link to this one are asked for one so often, and nobody waits longer for it. */
 const HEARD_CHECK_MS = 1_000;
 
-/** So long a node is told which keys have something, after it has asked for it. */
-const AWAITED_MS = 60_000;
-
 const NOTHING: Answer = { numbers: [], names: [] };
 
 export interface PubSubParts {
-  readonly topology: Pick<TopologyNews, 'current'>;
+  readonly topology: Pick<TopologyNews, 'current' | 'listen'>;
   /** Of the client port, as the others know it. */
   readonly ownAddress: string;
   readonly dialer: Dialer;
   readonly logger: Logger;
+  readonly watch: KeyWatch;
+  /** Has the setting logged, if this node leads Raft; else calls `there` with the client address of the one that does. */
+  readonly setKeyEvents: (letters: string, there: (leader: string) => Promise<void>) => Promise<void>;
 }
 
 export class PubSub {
@@ -47,14 +51,27 @@ export class PubSub {
   private readonly heardBy = new Map<string, Connection>();
   private heardCheck: NodeJS.Timeout | undefined;
   /** Clients of this node that wait for what a key will have. */
-  readonly waiters = new Waiters(() => void this.awaitKeys());
-  /** Nodes that have such clients, and until when they are told. */
-  private readonly awaitedBy = new Map<string, number>();
-  private awaits: { readonly sinceMs: number; readonly areToldOfAll: Promise<unknown> } | undefined;
+  readonly waits: Waits;
+  /** Those of all nodes that wait for keys which are led here. */
+  private readonly lines: Lines;
+  readonly notifications: Notifications;
+  /** The other nodes; undefined when they may have changed. */
+  private addresses: readonly string[] | undefined;
   private closed = false;
 
   constructor(parts: PubSubParts) {
+    const { topology, ownAddress, watch } = parts;
     this.parts = parts;
+    topology.listen(() => (this.addresses = undefined));
+    this.notifications = new Notifications(watch, (channel, data) => void this.publish(false, channel, data));
+    this.lines = new Lines(watch, eventLoopScheduler);
+    const own = this.lines.open();
+    this.waits = new Waits({
+      topology,
+      keeperAt: (address) => (address === ownAddress ? own : address === '' ? undefined : this.linkTo(address)),
+      scheduler: eventLoopScheduler,
+      wallMs: Date.now,
+    });
   }
 
   /** Returns how many have got it, wherever they are, as soon as that is known. The message leaves before this returns. */
@@ -75,28 +92,23 @@ export class PubSub {
     for (const name of names) this.here.remove(subject, name, subscriber);
   }
 
-  /** Resolves when this node is told by all others which keys have something new: whoever looks afterwards misses nothing. */
-  async awaitKeys(): Promise<void> {
-    const nowMs = performance.now();
-    if (this.awaits === undefined || nowMs - this.awaits.sinceMs > AWAITED_MS / 2) {
-      const answers = this.askOthers({ type: 'await', address: this.parts.ownAddress });
-      const areToldOfAll = Promise.race([answers, pause(HEARD_CHECK_MS, undefined, { ref: false })]);
-      this.awaits = { sinceMs: nowMs, areToldOfAll };
-    }
-    await this.awaits.areToldOfAll;
+  /**
+   * Changes which events of keys are published. Resolves when all nodes that can be reached go by it; rejects with a DcacheError.
+   * @param letters as `settingOf` gives them
+   */
+  async notifyOf(letters: string): Promise<void> {
+    await this.proposeSetting(letters);
+    await Promise.all([this.notifications.untilSetting(letters), this.askOthers({ type: 'notifies', letters })]);
   }
 
-  get areKeysAwaited(): boolean {
-    return this.awaitedBy.size > 0 || !this.waiters.isEmpty;
-  }
-
-  /** Those keys may have something for clients that wait, wherever they do. */
-  tellFilled(keys: readonly Uint8Array[]): void {
-    for (const key of keys) this.waiters.wake(key);
-    for (const [address, untilMs] of this.awaitedBy) {
-      if (untilMs < performance.now()) this.awaitedBy.delete(address);
-      else void this.linkTo(address)?.ask({ type: 'filled', names: keys });
-    }
+  private proposeSetting(letters: string): Promise<void> {
+    return this.parts.setKeyEvents(letters, async (leader) => {
+      const answer = await this.linkTo(leader)?.ask({ type: 'notify', letters });
+      // To set it twice does no harm.
+      if (answer === undefined)
+        throw new DcacheError('NO_LEADER', `the leader, ${leader}, has not answered; try again`);
+      if (answer.failure !== undefined) throw answer.failure;
+    });
   }
 
   /** How many listen to each of those, at all nodes. */
@@ -121,10 +133,12 @@ export class PubSub {
     connection.maxPayloadBytes = MAX_PAYLOAD_BYTES;
     // It is up: whatever was thought of it.
     this.lost.delete(from);
+    const keeper = this.lines.open();
     return new AnsweringEnd({
       connection,
-      answer: (question) => this.answer(question),
+      answer: (question) => this.answer(question, keeper),
       onClosed: (fault) => {
+        keeper.close();
         if (this.heardBy.get(from) === connection) this.heardBy.delete(from);
         if (fault !== undefined) this.parts.logger.warn({ peer: from, cause: fault.message }, 'a link was given up');
         if (!this.here.isEmpty) this.checkLater();
@@ -135,11 +149,10 @@ export class PubSub {
   close(): void {
     this.closed = true;
     clearTimeout(this.heardCheck);
-    this.waiters.close();
     for (const link of [...this.links.values(), ...this.heardBy.values()]) link.close();
   }
 
-  private answer(question: Question): Answer | Promise<Answer> {
+  private answer(question: Question, keeper: LineKeeper): Answer | Promise<Answer> {
     switch (question.type) {
       case 'publish': {
         const { isSharded, channel, data } = question;
@@ -151,12 +164,15 @@ export class PubSub {
         return { numbers: [], names: this.here.names(question.subject) };
       case 'hear':
         return this.hear(question.address);
-      case 'await':
-        this.awaitedBy.set(question.address, performance.now() + AWAITED_MS);
+      case 'turn':
+        return keeper.untilTurn(question.ticket).then((isTurn) => ({ numbers: [Number(isTurn)], names: [] }));
+      case 'leave':
+        keeper.leave(question.number);
         return NOTHING;
-      case 'filled':
-        for (const key of question.names) this.waiters.wake(key);
-        return NOTHING;
+      case 'notify':
+        return this.proposeSetting(question.letters).then(() => NOTHING);
+      case 'notifies':
+        return this.notifications.untilSetting(question.letters).then(() => NOTHING);
       default:
         throw new DcacheError('INVALID_ARGUMENT', `a node has no ${question.type} for another one`);
     }
@@ -172,7 +188,8 @@ export class PubSub {
 
   private get others(): readonly string[] {
     const { topology, ownAddress } = this.parts;
-    return topology.current.nodes.filter((address) => address !== ownAddress);
+    this.addresses ??= topology.current.nodes.filter((address) => address !== ownAddress);
+    return this.addresses;
   }
 
   /** Asks all nodes that can be reached. Their answers, without those that never came. */

@@ -1,7 +1,8 @@
-/** What nodes ask one another about channels, and the frames in which they do. */
+/** What nodes ask one another about channels and clients that wait, and the frames in which they do. */
 import { ByteReader, MalformedBytes } from '../../base/byte-reader.js';
 import { ByteWriter } from '../../base/byte-writer.js';
 import { DcacheError, isErrorCode } from '../../base/errors.js';
+import type { Ticket } from '../../service/waiting/lines.js';
 import { FRAME_HEADER_BYTES, type FrameType, LinkFault, PAYLOAD_UNIT_BYTES, sealFrame } from '../data-link/frame.js';
 import { Message, type Subject } from './channels.js';
 
@@ -19,10 +20,12 @@ export type Question =
   | { readonly type: 'names'; readonly subject: Subject }
   /** Answered when that node, which has listeners, hears what is published there. */
   | { readonly type: 'hear'; readonly address: string }
-  /** From now on that node, where clients wait, is told which keys may have something for them: for a while, so it is asked again. */
-  | { readonly type: 'await'; readonly address: string }
-  /** Those keys. */
-  | { readonly type: 'filled'; readonly names: readonly Uint8Array[] }
+  /** As a LineKeeper is asked: answered with 1 when it is that client's turn, with 0 when he has left. */
+  | { readonly type: 'turn'; readonly ticket: Ticket }
+  /** The number of a ticket. */
+  | { readonly type: 'leave'; readonly number: number }
+  /** `notify`: has the Raft leader change which events of keys are published. `notifies`: answered when that node goes by it. */
+  | { readonly type: 'notify' | 'notifies'; readonly letters: string }
   /** Of a client: tells him from now on what is published there, under the number of this question. */
   | { readonly type: 'listen'; readonly subject: Subject; readonly name: Uint8Array }
   /** Ends what the question of that number has begun. */
@@ -36,7 +39,18 @@ export interface Answer {
 }
 
 /** Position is the number on the wire. */
-const TYPES = ['publish', 'count', 'names', 'hear', 'listen', 'unlisten', 'await', 'filled'] as const;
+const TYPES = [
+  'publish',
+  'count',
+  'names',
+  'hear',
+  'listen',
+  'unlisten',
+  'turn',
+  'leave',
+  'notify',
+  'notifies',
+] as const;
 const SUBJECTS = ['channel', 'pattern', 'shard'] as const;
 const HEADER_ROOM = new Uint8Array(FRAME_HEADER_BYTES);
 
@@ -49,21 +63,7 @@ export class Batch {
   }
 
   addQuestion(number: number, question: Question): void {
-    const writer = this.writer.varint(number).uint8(TYPES.indexOf(question.type));
-    if (question.type === 'publish') {
-      writer
-        .uint8(question.isSharded ? 1 : 0)
-        .lengthAndBytes(question.channel)
-        .lengthAndBytes(question.data);
-    } else if (question.type === 'hear' || question.type === 'await') {
-      writer.lengthAndBytes(Buffer.from(question.address));
-    } else if (question.type === 'filled') writeNames(writer, question.names);
-    else if (question.type === 'unlisten') writer.varint(question.number);
-    else {
-      writer.uint8(SUBJECTS.indexOf(question.subject));
-      if (question.type === 'count') writeNames(writer, question.names);
-      if (question.type === 'listen') writer.lengthAndBytes(question.name);
-    }
+    writeQuestion(this.writer.varint(number).uint8(TYPES.indexOf(question.type)), question);
   }
 
   /** For whoever has asked for it by the question of that number. */
@@ -121,6 +121,32 @@ function countIn(reader: ByteReader): number {
   return count;
 }
 
+function writeQuestion(writer: ByteWriter, question: Question): ByteWriter {
+  switch (question.type) {
+    case 'publish':
+      return writer.uint8(Number(question.isSharded)).lengthAndBytes(question.channel).lengthAndBytes(question.data);
+    case 'count':
+      return writeNames(writer.uint8(SUBJECTS.indexOf(question.subject)), question.names);
+    case 'names':
+      return writer.uint8(SUBJECTS.indexOf(question.subject));
+    case 'hear':
+      return writer.lengthAndBytes(Buffer.from(question.address));
+    case 'turn': {
+      const { id, sinceMs, isBack, kind, key } = question.ticket;
+      writer.varint(id).varint(sinceMs).uint8(Number(isBack));
+      return writer.lengthAndBytes(Buffer.from(kind)).lengthAndBytes(key);
+    }
+    case 'notify':
+    case 'notifies':
+      return writer.lengthAndBytes(Buffer.from(question.letters));
+    case 'listen':
+      return writer.uint8(SUBJECTS.indexOf(question.subject)).lengthAndBytes(question.name);
+    case 'unlisten':
+    case 'leave':
+      return writer.varint(question.number);
+  }
+}
+
 function readQuestion(reader: ByteReader): Question {
   const type = TYPES[reader.uint8()];
   switch (type) {
@@ -136,13 +162,18 @@ function readQuestion(reader: ByteReader): Question {
     case 'names':
       return { type, subject: readSubject(reader) };
     case 'hear':
-    case 'await':
       return { type, address: textIn(reader) };
-    case 'filled':
-      return { type, names: readNames(reader) };
+    case 'turn': {
+      const [id, sinceMs, isBack] = [reader.varint(), reader.varint(), reader.uint8() === 1];
+      return { type, ticket: { id, sinceMs, isBack, kind: textIn(reader), key: reader.lengthAndBytes() } };
+    }
+    case 'notify':
+    case 'notifies':
+      return { type, letters: textIn(reader) };
     case 'listen':
       return { type, subject: readSubject(reader), name: reader.lengthAndBytes() };
     case 'unlisten':
+    case 'leave':
       return { type, number: reader.varint() };
     default:
       throw new MalformedBytes('a question of an unknown type');
@@ -155,9 +186,10 @@ function readSubject(reader: ByteReader): Subject {
   return subject;
 }
 
-function writeNames(writer: ByteWriter, names: readonly Uint8Array[]): void {
+function writeNames(writer: ByteWriter, names: readonly Uint8Array[]): ByteWriter {
   writer.varint(names.length);
   for (const name of names) writer.lengthAndBytes(name);
+  return writer;
 }
 
 function readNames(reader: ByteReader): readonly Uint8Array[] {

@@ -17,12 +17,12 @@ export async function carryOutAtOnce(
   { protocol }: RedisClient,
   ask: Ask,
   keys: readonly Uint8Array[],
-  { watched, commands, readsOnly }: Commands,
+  { watched, yields, commands, readsOnly }: Commands,
 ): Promise<CommandReplies> {
   const [key] = keys;
   if (key === undefined) throw new DcacheError('INTERNAL', 'commands without keys go nowhere');
   const gets: readonly KeyRequest[] = keys.map((each) => ({ type: 'get', key: each, hash: { type: 'any' } }));
-  const script = { program: encodeCommands({ watched, commands, protocol }), readsOnly };
+  const script = { program: encodeCommands({ watched, yields, commands, protocol }), readsOnly };
   try {
     const answer = await ask({ type: 'transaction', key, unchanged: [], requests: gets, script });
     if (answer.type === 'transaction' && answer.told !== undefined) return decodeReplies(answer.told);

@@ -17,13 +17,6 @@ export function keysAmong(command: Command, args: readonly Buffer[]): readonly B
   return args.filter((_, place) => isKey(place));
 }
 
-/** Whether a command may leave something in a list, a sorted set or a stream that others wait for. Those that only take something out do not. */
-export function mayFill({ course, findKeys, flags, group }: Command): boolean {
-  if (group === 'scripting') return findKeys !== undefined && !flags.includes('readonly');
-  if (course === undefined || !flags.includes('write')) return false;
-  return flags.includes('denyoom') || !['list', 'zset', 'stream'].includes(group);
-}
-
 /** The words that follow a command's name, with keys as the store has them. An empty one stays empty: it is refused. */
 export function inDatabase(database: number, command: Command, args: readonly Buffer[]): readonly Buffer[] {
   if (database === 0) return args;

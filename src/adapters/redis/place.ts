@@ -28,8 +28,6 @@ export class Place extends InOrder {
   reply: Reply | undefined;
   /** Of a command that asks the store one thing. */
   plan: Plan | undefined;
-  /** What follows its name, if clients may wait for what it brings. */
-  bringing: readonly Buffer[] | undefined;
   /** Nothing may overtake it. */
   goesAlone = false;
   readonly batch: Batch;

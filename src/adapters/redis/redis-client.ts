@@ -7,6 +7,7 @@ import { DEFAULT_USER } from '../../cluster/users.js';
 import type { Visitor } from '../../service/access.js';
 import type { NumberedPage } from '../../service/numbered-scan.js';
 import { OrderedRequests } from '../../service/ordered-requests.js';
+import type { Wait } from '../../service/waiting/waits.js';
 import { keyIn, nameOf } from '../../store/databases.js';
 import type { SeenKey } from '../../store/requests.js';
 import type { ScriptEngine } from '../../store/scripts.js';
@@ -17,7 +18,9 @@ import type { ScriptTexts } from './scripts/script-texts.js';
 import { ownParts, type SlotOwners } from './slot-owners.js';
 import type { Subject } from '../pubsub/channels.js';
 import { Subscriptions } from './subscriptions.js';
-import type { Wait } from './wait.js';
+
+/** Ends a wait of which nobody is told: the connection ends, so that the client asks elsewhere. */
+export const HUNG_UP: Reply = { type: 'no-array' };
 
 /** The node as its Redis clients are shown it. */
 export interface RedisNode {
@@ -57,8 +60,6 @@ export interface QueuedCommand {
   readonly words: readonly Buffer[];
   /** Of a command that has a course instead: its keys. */
   readonly keys: readonly Buffer[] | undefined;
-  /** Those that may have something afterwards for clients that wait. */
-  readonly filled: readonly Buffer[];
   readonly isWrite: boolean;
   /** It asks the store nothing. */
   readonly isOfConnection: boolean;
@@ -110,7 +111,7 @@ export class RedisClient {
   /** Ends the connection when what it has asked for is answered. */
   hangUp: () => void = () => undefined;
   /** While a command waits until a key has something. */
-  wait: Wait | undefined;
+  wait: Wait<Reply> | undefined;
   /** The connection's: a wait begins, or is over. */
   onWait: (waits: boolean) => void = () => undefined;
   /** Ends the connection at once. The connection's. */

@@ -13,11 +13,11 @@ import { type Command, CommandError, roleOf } from './command.js';
 import { COMMANDS } from './command-table.js';
 import { databaseBehind } from './database-number.js';
 import type { Holder, InputMemory } from './input-memory.js';
-import { inDatabase, keysAmong, mayFill } from './keys-among.js';
+import { inDatabase, keysAmong } from './keys-among.js';
 import { failureReply, failureText } from './outcomes.js';
 import { type Batch, Place } from './place.js';
 import { carryOut } from './planned-command.js';
-import type { RedisClient, Transaction } from './redis-client.js';
+import { HUNG_UP, type RedisClient, type Transaction } from './redis-client.js';
 import {
   errorReply,
   errorWord,
@@ -32,7 +32,6 @@ import {
 } from './replies.js';
 import { redirection } from './redirection.js';
 import { ProtocolError, RequestParser, type RedisRequest } from './request-parser.js';
-import { HUNG_UP } from './wait.js';
 
 /** What the connections of a node share. */
 export interface SharedByConnections {
@@ -276,7 +275,6 @@ export class RedisConnection implements Holder {
     this.shared.underWay++;
     const { database } = this.client.transaction ?? this.client;
     const words = inDatabase(database, command, args.slice(1));
-    if (mayFill(command)) place.bringing = words;
     const reply = this.runOrQueue(place, command, words);
     if (reply === undefined) return;
     if (reply instanceof Promise) {
@@ -294,7 +292,6 @@ export class RedisConnection implements Holder {
     const hasFailed = isError(reply);
     this.client.stats.onDone(place.command?.name ?? '', place.startedAtMs, hasFailed);
     if (hasFailed) this.client.stats.onError(errorWord(reply));
-    if (place.bringing !== undefined) this.tellFilled(place);
     place.reply = reply;
     this.readyBytes += replyBytes(reply);
     if (place.goesAlone) {
@@ -310,11 +307,6 @@ export class RedisConnection implements Holder {
     const mayGoOn = this.unanswered <= LIMITS.maxRequestsPerRedisConnection / 2 && this.socket.isPaused();
     const isOver = this.unanswered === 0 && (this.isEnding || this.inputEnded);
     if (mayGoOn || isOver) this.goOnLater();
-  }
-
-  private tellFilled({ command, bringing }: Place): void {
-    const { pubSub } = this.client.node;
-    if (pubSub.areKeysAwaited && command && bringing) pubSub.tellFilled(keysAmong(command, bringing));
   }
 
   /** A piece of it, and the next one when others have had their turn. */
@@ -415,8 +407,7 @@ export class RedisConnection implements Holder {
     const keys = course && (command.keysOf?.(args) ?? keysAmong(command, args));
     const words = [Buffer.from(command.name), ...args];
     const isWrite = flags.includes('write');
-    const filled = mayFill(command) ? keysAmong(command, args) : [];
-    const asked = { plan: plan && (() => plan(args)), words, keys, filled };
+    const asked = { plan: plan && (() => plan(args)), words, keys };
     transaction.queued.push({ ...asked, isWrite, isOfConnection, goesAlone, run });
     return { type: 'status', text: 'QUEUED' };
   }

@@ -7,12 +7,13 @@ import { matchesGlob } from './glob.js';
 import { keysAmong } from './keys-among.js';
 import type { RedisClient, RedisNode } from './redis-client.js';
 import { OK, type Reply } from './replies.js';
-import { evictionPolicy, maxMemory, settingsOf } from './settings.js';
+import { changeSetting, evictionPolicy, maxMemory, settingsOf } from './settings.js';
 
 const FLAGS: readonly CommandFlag[] = ['loading', 'stale'];
 
-function config(client: RedisClient, args: readonly Buffer[]): Reply {
+function config(client: RedisClient, args: readonly Buffer[]): Reply | Promise<Reply> {
   const subcommand = word(args, 0);
+  if (subcommand === 'set') return changeSetting(client, args.slice(1));
   if (subcommand === 'resetstat' && args.length === 1) {
     client.visitor.may('admin');
     client.stats.reset();
@@ -128,9 +129,15 @@ export function serverCommands(table: ReadonlyMap<string, Command>): readonly Co
       }),
     },
     {
-      ...{ name: 'config', arity: -2, since: '2.0.0', usage: 'GET pattern [pattern ...] | RESETSTAT' },
+      ...{
+        name: 'config',
+        arity: -2,
+        since: '2.0.0',
+        usage: 'GET pattern [pattern ...] | SET notify-keyspace-events letters | RESETSTAT',
+      },
       summary:
-        'Settings that clients ask for; they are changed where the node is started. RESETSTAT has INFO count anew',
+        'Settings that clients ask for; all but one are changed where the node is started. RESETSTAT has INFO count anew',
+      goesAlone: true,
       run: config,
     },
     {

@@ -198,12 +198,10 @@ export const TRANSACTION_COMMANDS: readonly Command[] = [
     goesAlone: true,
     run: async (client) => {
       client.isExecuting = true;
-      const filled = client.transaction?.queued.flatMap((each) => each.filled) ?? [];
       try {
         return await execute(client);
       } finally {
         client.isExecuting = false;
-        if (filled.length > 0) client.node.pubSub.tellFilled(filled);
       }
     },
   },

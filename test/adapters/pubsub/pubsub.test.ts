@@ -3,11 +3,11 @@ import { afterEach, expect, test } from 'vitest';
 import { ClientServer } from '../../../src/adapters/grpc/client-server.js';
 import { LargeValueBudgets } from '../../../src/adapters/grpc/session-uploads.js';
 import type { Message, Subject, Subscriber } from '../../../src/adapters/pubsub/channels.js';
-import { PubSub } from '../../../src/adapters/pubsub/pubsub.js';
-import { PLAIN } from '../../../src/adapters/security/dialer.js';
+import type { PubSub } from '../../../src/adapters/pubsub/pubsub.js';
 import { NULL_LOGGER } from '../../../src/base/log.js';
 import type { Topology } from '../../../src/service/topology.js';
 import { FakeCache, NO_ADMIN } from '../../support/fake-cache.js';
+import { newPubSub } from '../../support/fake-pubsub.js';
 import { freePorts } from '../../support/free-ports.js';
 import { raftTopology } from '../../support/topology.js';
 import { waitFor } from '../../support/wait-for.js';
@@ -29,8 +29,7 @@ class FakeNode {
   constructor(address: string, topology: () => Topology) {
     this.address = address;
     const { service } = new FakeCache(refuse, topology());
-    const current = { get current() { return topology(); } }; // prettier-ignore
-    this.pubSub = new PubSub({ topology: current, ownAddress: address, dialer: PLAIN, logger: NULL_LOGGER });
+    this.pubSub = newPubSub(service.topology, address);
     this.server = new ClientServer(
       ...([service, NO_ADMIN, new LargeValueBudgets(), NULL_LOGGER, undefined, undefined, this.pubSub] as const),
     );

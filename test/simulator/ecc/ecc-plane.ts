@@ -102,6 +102,7 @@ export class EccSimPlane implements SimPlane {
       processorMs: () => thread.nowMs() * ecc.placeLoads.processors,
       compression: world.parameters.compresses ? simCompression(thread, prng.fork()) : undefined,
       scripts: SCRIPTS,
+      watch: parts.watch,
       files: new SimSnapshotFiles(disk.folder, thread, world.parameters.disk.maxFileStepMs, prng.fork()),
       recoveryRate: ecc.recoveryRate,
       memoryRules,
@@ -165,6 +166,10 @@ export class EccSimPlane implements SimPlane {
 
   ask(request: KvRequest, timeoutMs: number, forwarded: boolean, caller: Caller): void {
     this.side.ask(request, timeoutMs, forwarded, caller);
+  }
+
+  get map(): SimPlane['map'] {
+    return this.side.map;
   }
 
   onEvents(events: readonly ControlEvent[]): void {

@@ -455,4 +455,18 @@ export const ECC_MUTATIONS = [
     find: 'this.underWay++;',
     put: 'if (++this.underWay > 0) return;',
   },
+  {
+    name: 'wait-forgotten-at-the-old-primary',
+    breaks: 'I24: a wait moves to the node that leads its key now',
+    file: 'src/service/waiting/waits.ts',
+    find: 'if (stand.address === this.leaderOf(stand.ticket.key)) return stand;',
+    put: "if (stand.address !== '') return stand;",
+  },
+  {
+    name: 'event-told-before-its-commit',
+    breaks: 'I25: an event is told when its entry is committed',
+    file: 'src/store/watch/key-news.ts',
+    find: '(each) => each.index <= index',
+    put: '() => index >= 0',
+  },
 ];

@@ -40,6 +40,8 @@ export interface WorkloadParameters {
   readonly hashesPercent: number;
   /** What is done with several databases (databases.ts). */
   readonly databasesPercent: number;
+  /** Further clients, who wait for the elements of a list (queues/). */
+  readonly queueWorkers: number;
   /** How many operations each client asks for, filling apart, until everything is healed. */
   readonly maxOperations: number;
 }
@@ -64,6 +66,7 @@ export function drawWorkload(draw: Draw): WorkloadParameters {
     makersPercent: draw.one('makers', 0, 5, 20),
     hashesPercent: draw.one('hashes', 0, 10, 30),
     databasesPercent: draw.one('databases', 0, 5, 20),
+    queueWorkers: draw.one('workers of a queue', 0, 0, 1, 4),
     maxOperations: Infinity,
   };
 }

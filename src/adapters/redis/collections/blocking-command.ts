@@ -1,12 +1,12 @@
 /** Commands that wait until a key has something for them. In scripts and transactions they do not wait. */
-import { asDcacheError } from '../../../base/errors.js';
+import { DcacheError } from '../../../base/errors.js';
+import type { Finding } from '../../../service/waiting/waits.js';
 import { type Command, CommandError, type CommandGroup, WRONG_TYPE } from '../command.js';
 import { keysAmong } from '../keys-among.js';
 import { failureReply } from '../outcomes.js';
-import type { RedisClient } from '../redis-client.js';
+import { HUNG_UP, type RedisClient } from '../redis-client.js';
 import type { Reply } from '../replies.js';
-import { HUNG_UP, Wait } from '../wait.js';
-import { type CourseRow, courseCommand, runCourse } from './collection-command.js';
+import { type CourseRow, courseCommand, runCourse, YIELDED } from './collection-command.js';
 
 export interface BlockingRow extends CourseRow {
   /** Which of its keys may bring something. */
@@ -20,6 +20,7 @@ export interface BlockingRow extends CourseRow {
 const MOST_MS = 2 ** 31 - 1;
 const NOTHING = ['*-1\r\n', '$-1\r\n', '_\r\n'].map((text) => Buffer.from(text));
 const NO_ARRAY: Reply = { type: 'no-array' };
+const TIME_IS_OVER: Reply = { type: 'no-array' };
 
 export function blockingCommand(group: CommandGroup, row: BlockingRow): Command {
   const { waitsFor, withOne, timeout, course, ...rest } = row;
@@ -35,18 +36,21 @@ export function blockingCommand(group: CommandGroup, row: BlockingRow): Command 
       const waitMs = timeoutIn(timeout(args));
       const keys = waitsFor?.(args) ?? keysAmong(command, args);
       const areTogether = keys.length <= 1 || client.node.service.areTogether(keys);
-      const attempts = areTogether ? [args] : keys.map((key) => withOne(args, key));
-      for (const words of attempts) {
-        const reply = await runCourse(client, command, words);
-        if (!isNothing(reply)) return reply;
-      }
-      if (client.isExecuting) return NO_ARRAY;
+      const attempt = async (yields: boolean): Promise<Reply> => {
+        if (areTogether) return runCourse(client, command, args, yields ? keys : undefined);
+        for (const key of keys) {
+          const reply = await runCourse(client, command, withOne(args, key), yields ? [key] : undefined);
+          if (reply === YIELDED || !isNothing(reply)) return reply;
+        }
+        return NO_ARRAY;
+      };
+      if (client.isExecuting) return attempt(false);
       // Of those that are together the first that has something, whichever has woken it; unless one of the others is of another type by now.
       const take = async (key: Buffer): Promise<Reply> => {
         const reply = areTogether ? await runCourse(client, command, args) : undefined;
         return reply === undefined || isWrongType(reply) ? runCourse(client, command, withOne(args, key)) : reply;
       };
-      return waitFor(client, keys, { waitMs, group, kind: group, take });
+      return takeOrWait(client, keys, { waitMs, group, kind: group, attempt, take });
     },
   });
   return command;
@@ -60,58 +64,75 @@ interface Waiting {
   readonly kind?: string;
   /** What he is told whose key is gone, or of another type; left out: he waits for the next one. */
   readonly gone?: Reply;
+  /** The command for all its keys, without waiting. @param yields it may answer YIELDED */
+  readonly attempt: (yields: boolean) => Promise<Reply>;
   readonly take: (key: Buffer) => Promise<Reply>;
 }
 
-export async function waitFor(client: RedisClient, keys: readonly Buffer[], waiting: Waiting): Promise<Reply> {
-  const { pubSub } = client.node;
-  const { waitMs, kind } = waiting;
-  const wait = new Wait({ keys, kind, take: (key) => takeIfThere(client, Buffer.from(key), waiting) });
-  const timer = waitMs > MOST_MS ? undefined : setTimeout(() => wait.stop(NO_ARRAY), waitMs);
-  pubSub.waiters.add(wait);
+export async function takeOrWait(client: RedisClient, keys: readonly Buffer[], waiting: Waiting): Promise<Reply> {
+  const first = await findingOf(waiting.attempt(true), waiting);
+  let reply = typeof first === 'object' ? first.result : await waitInLine(client, keys, waiting);
+  // Nobody is told that there is nothing who has never seen that.
+  if (reply === TIME_IS_OVER && first === 'unsure') reply = await waiting.attempt(false);
+  if (reply === HUNG_UP) client.cutOff();
+  return isNothing(reply) ? NO_ARRAY : reply;
+}
+
+async function waitInLine(client: RedisClient, keys: readonly Buffer[], waiting: Waiting): Promise<Reply> {
+  const { pubSub, service } = client.node;
+  const { waitMs, kind = '' } = waiting;
+  const wait = pubSub.waits.begin({ keys, kind, take: (key) => takeIfThere(client, Buffer.from(key), waiting) });
+  const timer = waitMs > MOST_MS ? undefined : setTimeout(() => wait.stop(TIME_IS_OVER), waitMs);
+  const forgetUsers = service.access.listen(() => {
+    try {
+      for (const key of keys) client.visitor.check({ type: 'inspect', key });
+    } catch (error) {
+      wait.stop(failureReply(error, false));
+    }
+  });
   client.wait = wait;
   client.onWait(true);
-  // What has come before this node hears of it is looked for once more, by whoever waits longest.
-  void pubSub.awaitKeys().then(() => keys.forEach((key) => pubSub.waiters.wake(key)));
   const reply = await wait.outcome;
-  if (reply === HUNG_UP) client.cutOff();
   clearTimeout(timer);
-  pubSub.waiters.remove(wait);
+  forgetUsers();
   client.wait = undefined;
   client.onWait(false);
   return reply;
 }
 
+/** Looks first, which changes nothing: if the node that leads the key dies meanwhile, nothing can have been taken. A key of another type has nothing yet. */
+async function takeIfThere(client: RedisClient, key: Buffer, waiting: Waiting): Promise<Finding<Reply>> {
+  const { group, gone, take } = waiting;
+  try {
+    const found = await client.requests.execute({ type: 'inspect', key });
+    if (found.type !== 'inspect' || found.of !== group) return gone === undefined ? 'nothing' : { result: gone };
+  } catch (error) {
+    return findingAfter(error, false);
+  }
+  // The look may have lasted a take-over.
+  return client.wait?.isEnding === true ? 'unsure' : findingOf(take(key), waiting);
+}
+
+function findingOf(attempt: Promise<Reply>, { kind }: Waiting): Promise<Finding<Reply>> {
+  return attempt.then(
+    (reply) => (reply === YIELDED ? 'unsure' : isNothing(reply) ? 'nothing' : { result: reply }),
+    (error: unknown) => findingAfter(error, kind !== undefined),
+  );
+}
+
 /**
- * Looks first, which changes nothing: if the node that leads the key dies meanwhile, nothing can have been taken. A key of another type, or one that
- * cannot be reached now, has nothing yet.
+ * Whoever may have taken something that has not reached him loses his connection, as he would with a Redis that dies in that moment: workers
+ * know what to do then, and some stop for ever after an error.
  */
-async function takeIfThere(
-  { requests }: RedisClient,
-  key: Buffer,
-  { group, gone, take }: Waiting,
-): Promise<Reply | undefined> {
-  try {
-    const found = await requests.execute({ type: 'inspect', key });
-    if (found.type !== 'inspect' || found.of !== group) return gone;
-  } catch (error) {
-    return isForbidden(error) ? failureReply(error, false) : undefined;
+function findingAfter(error: unknown, takes: boolean): Finding<Reply> {
+  if (error instanceof DcacheError && error.code !== 'INTERNAL') {
+    if (error.outcome === 'unknown') return takes ? { result: HUNG_UP } : 'unsure';
+    if (error.retryable) return 'unsure';
   }
-  try {
-    const reply = await take(key);
-    return isNothing(reply) ? undefined : reply;
-  } catch (error) {
-    const isNotDone = asDcacheError(error).outcome === 'not-done' && !isForbidden(error);
-    return isNotDone ? undefined : failureReply(error, true);
-  }
+  return { result: failureReply(error, takes) };
 }
 
-/** Users change while clients wait. */
-function isForbidden(error: unknown): boolean {
-  return ['NOT_ALLOWED', 'NOT_AUTHENTICATED'].includes(asDcacheError(error).code);
-}
-
-export function isNothing(reply: Reply): boolean {
+function isNothing(reply: Reply): boolean {
   if (typeof reply !== 'object' || reply === null || !('type' in reply)) return reply === null;
   return reply.type === 'no-array' || (reply.type === 'written' && NOTHING.some((none) => none.equals(reply.bytes)));
 }

@@ -35,8 +35,19 @@ export class TooLargeForOneStep extends CommandError {
   }
 }
 
-/** In one step. What only reads may be about keys that are apart: then they are read one after the other. */
-export async function runCourse(client: RedisClient, command: Command, args: readonly Buffer[]): Promise<Reply> {
+/** Nothing is done, since others have waited longer for what there is. */
+export const YIELDED: Reply = { type: 'no-array' };
+
+/**
+ * In one step. What only reads may be about keys that are apart: then they are read one after the other.
+ * @param yields keys from which it takes nothing that others wait for
+ */
+export async function runCourse(
+  client: RedisClient,
+  command: Command,
+  args: readonly Buffer[],
+  yields?: readonly Buffer[],
+): Promise<Reply> {
   const keys = keysAmong(command, args);
   const readsOnly = !command.flags.includes('write');
   const { requests, node } = client;
@@ -46,7 +57,7 @@ export async function runCourse(client: RedisClient, command: Command, args: rea
     if (!readsOnly || command.course === undefined) throw crossSlot(node.owners);
     return oneByOne(client, command.course(args));
   }
-  const list = { watched: [], commands: [[Buffer.from(command.name), ...args]], readsOnly };
+  const list = { watched: [], yields, commands: [[Buffer.from(command.name), ...args]], readsOnly };
   const answer =
     keys.length === 1
       ? await carryOutAtOnce(client, (request) => requests.execute(request), keys, list)
@@ -55,6 +66,7 @@ export async function runCourse(client: RedisClient, command: Command, args: rea
     if (readsOnly && command.course !== undefined) return oneByOne(client, command.course(args));
     throw new TooLargeForOneStep();
   }
+  if (answer === 'changed' && yields !== undefined) return YIELDED;
   if (answer === 'changed') throw new DcacheError('INTERNAL', 'nothing was watched, and something has changed');
   return { type: 'written', bytes: 'refused' in answer ? answer.refused : (answer[0] ?? Buffer.alloc(0)) };
 }

@@ -5,7 +5,7 @@ import { arg, type Command, CommandError, integer, NO_KEYS, syntaxError, word } 
 import type { Course } from '../plan.js';
 import type { RedisClient } from '../redis-client.js';
 import { errorReply, type Reply } from '../replies.js';
-import { isNothing, waitFor } from './blocking-command.js';
+import { takeOrWait } from './blocking-command.js';
 import { type CourseRow, courseCommand, runCourse } from './collection-command.js';
 import type { Steps } from './collection-draft.js';
 import { lastIdIn, STATE_NAME, Stream } from './stream.js';
@@ -239,12 +239,10 @@ function readCommand(row: CourseRow): Command {
       if (waitMs === undefined || client.isExecuting) return runCourse(client, command, args);
       const words = await withIds(client, args, reading);
       const take = (): Promise<Reply> => runCourse(client, command, words);
-      const reply = await take();
-      if (!isNothing(reply)) return reply;
       // Consumers of a group share the entries, all others get each.
       const kind = group && `group ${group[0].toString('latin1')}`;
       const ofGroup = kind === undefined ? {} : { kind, gone: GONE };
-      return waitFor(client, keys, { waitMs, group: 'stream', take, ...ofGroup });
+      return takeOrWait(client, keys, { waitMs, group: 'stream', attempt: take, take, ...ofGroup });
     },
   });
   return command;

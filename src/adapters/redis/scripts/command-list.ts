@@ -4,14 +4,16 @@ import { DcacheError } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
 import type { PinnedValue } from '../../../store/requests.js';
 import type { ScriptAnswer } from '../../../store/scripts.js';
+import type { KeyWatch } from '../../../store/watch/key-watch.js';
 import { type Protocol, type Reply, replyBytes, type ReplySink, writeReply } from '../replies.js';
-import { commandWithin, type CommandsWithin } from './commands-within.js';
+import { commandWithin, type CommandsWithin, readWithin } from './commands-within.js';
 import { type CommandList, encodeReplies } from './program.js';
 
-export function runCommands(within: CommandsWithin, { watched, commands, protocol }: CommandList): ScriptAnswer {
+export function runCommands(within: CommandsWithin, list: CommandList, watch?: KeyWatch): ScriptAnswer {
+  const { watched, commands, protocol, yields = [] } = list;
   const { draft } = within;
   try {
-    if (!watched.every((seen) => draft.isUnchanged(seen))) {
+    if (!watched.every((seen) => draft.isUnchanged(seen)) || isSpokenFor(within, yields, watch)) {
       return { told: encodeReplies('changed'), requests: [], isStopped: false };
     }
     let left: number = LIMITS.maxTransactionBytes;
@@ -30,6 +32,17 @@ export function runCommands(within: CommandsWithin, { watched, commands, protoco
     if (error instanceof DcacheError && error.code === 'VALUE_TOO_LARGE') return tooLarge();
     throw error;
   }
+}
+
+/** Whether the first of those keys that has elements has none beyond one for each client who waits for it. */
+function isSpokenFor(within: CommandsWithin, keys: readonly Uint8Array[], watch: KeyWatch | undefined): boolean {
+  if (watch === undefined || keys.every((key) => watch.takersOf(key) === 0)) return false;
+  for (const key of keys) {
+    const args = [Buffer.from(key)];
+    const elements = readWithin(within, 'llen', args) ?? readWithin(within, 'zcard', args);
+    if (elements !== 0) return typeof elements === 'number' && elements <= watch.takersOf(key);
+  }
+  return false;
 }
 
 function tooLarge(): ScriptAnswer {

@@ -5,14 +5,23 @@ import type { DraftStore } from '../../../store/draft-store.js';
 import { mayUseKey } from '../../../cluster/users.js';
 import { nameOf } from '../../../store/databases.js';
 import type { BuiltKeys } from '../../../store/scripts.js';
-import { checkKey, type KeyReply, type KeyRequest, requestBytes } from '../../../store/requests.js';
+import {
+  checkKey,
+  isWrite,
+  type KeyEvent,
+  type KeyReply,
+  type KeyRequest,
+  requestBytes,
+} from '../../../store/requests.js';
+import { eventsOf } from '../../../store/watch/key-events.js';
 import { whyAbsent } from '../absent-commands.js';
 import { arg, type Command, CommandError, waysTogether } from '../command.js';
 import { databaseNumber, NOT_YET } from '../database-number.js';
 import { inDatabase } from '../keys-among.js';
 import { failureReply } from '../outcomes.js';
-import { goThrough, type Plan, tellReplies } from '../plan.js';
+import { type Course, goThrough, type Plan, tellReplies } from '../plan.js';
 import { OK, type Reply } from '../replies.js';
+import { witness } from './command-events.js';
 import { type ScriptScope, textOf } from './program.js';
 import type { PublishedMessage } from './published.js';
 
@@ -36,6 +45,8 @@ export interface CommandsWithin {
   readonly nowMs: number;
   /** What is published, for whoever hands it on; undefined: nobody does. */
   readonly published?: PublishedMessage[] | undefined;
+  /** What has happened to keys; undefined: nobody listens. */
+  readonly events?: KeyEvent[] | undefined;
   /** Is told how many bytes a command has had to handle, and whether field by field. */
   readonly onBytes?: (bytes: number, isByField: boolean) => void;
 }
@@ -66,7 +77,7 @@ export function commandWithin(within: CommandsWithin, all: readonly Buffer[]): R
     if (name === 'publish' || name === 'spublish') return publish(within, name, words);
     const args = inDatabase(within.scope?.database ?? 0, command, words);
     if (command.plan !== undefined) return carryOut(within, command.plan(args));
-    if (command.course !== undefined) return goThrough(command.course(args), (request) => askDeclared(within, request));
+    if (command.course !== undefined) return follow(within, command, args, command.course(args));
     if (!ABOUT_ALL.has(name)) throw new CommandError('ERR This Redis command is not allowed from script');
     throw new CommandError(`ERR ${name.toUpperCase()} is about all keys; scripts use only those that they declare`);
   } catch (error) {
@@ -92,12 +103,46 @@ function carryOut(within: CommandsWithin, plan: Plan): Reply {
   let bytes = 0;
   const replies = plan.requests.map((request) => {
     const reply = carryOutOne(within, request);
+    within.events?.push(...eventsOf(request, reply, within.nowMs));
     if (reply.type === 'get') bytes += reply.value?.length ?? 0;
     // One value may be named many times.
     if (bytes > most) throw new DcacheError('VALUE_TOO_LARGE', `the values have more than ${most} bytes`);
     return reply;
   });
   return tellReplies(plan, replies);
+}
+
+function follow(within: CommandsWithin, command: Command, args: readonly Buffer[], course: Course): Reply {
+  const { events } = within;
+  if (events === undefined) return goThrough(course, (request) => askDeclared(within, request));
+  const written = new Set<string>();
+  const eventsBy = witness({
+    command,
+    args,
+    isWritten: (key) => written.has(textOf(key)),
+    isThere: (key) => readWithin(within, 'exists', [key]) === 1,
+    read: (name, ...words) => readWithin(within, name, words),
+  });
+  const reply = goThrough(course, (request) => {
+    if (isWrite(request)) written.add(textOf(request.key));
+    return askDeclared(within, request);
+  });
+  events.push(...(eventsBy?.(reply) ?? []));
+  return reply;
+}
+
+/**
+ * A look at keys that no client has asked for. Undefined if it is refused, as for a key of another type: the client's own command will say why.
+ * @param args with keys as the store has them
+ */
+export function readWithin(within: CommandsWithin, name: string, args: readonly Buffer[]): Reply | undefined {
+  const { plan, course } = within.table.get(name) ?? {};
+  try {
+    return plan ? carryOut(within, plan(args)) : course && goThrough(course(args), (part) => askDeclared(within, part));
+  } catch (error) {
+    if (error instanceof CommandError || error instanceof DcacheError) return undefined;
+    throw error;
+  }
 }
 
 function askDeclared(within: CommandsWithin, request: KeyRequest): KeyReply {

@@ -1,4 +1,5 @@
 /** What a node has for the scripts of all its Redis clients. */
+import type { KeyWatch } from '../../../store/watch/key-watch.js';
 import { COMMANDS } from '../command-table.js';
 import { PlainScripts } from './plain-scripts.js';
 import type { ScriptLog } from './redis-library.js';
@@ -12,7 +13,8 @@ export class NodeScripts {
   /** Asks the other nodes for a text. @param digest SHA-1, in lower case */
   findElsewhere: (digest: string) => Promise<Uint8Array | undefined> = () => Promise.resolve(undefined);
 
-  constructor(log: ScriptLog) {
+  constructor(log: ScriptLog, watch?: KeyWatch) {
     this.engine = new ScriptRunner(COMMANDS, log);
+    this.engine.watch = watch;
   }
 }

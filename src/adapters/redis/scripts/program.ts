@@ -53,6 +53,8 @@ function encoded({ text, args, protocol, scope }: Omit<Program, 'mayPublish'>, s
 export interface CommandList {
   /** Nothing is done unless they are still so. */
   readonly watched: readonly SeenKey[];
+  /** Nor if what these have is needed for clients that wait for them. From cluster version 5 on. */
+  readonly yields?: readonly Uint8Array[] | undefined;
   /** Each with its name in front. */
   readonly commands: readonly (readonly Uint8Array[])[];
   /** Of the client. */
@@ -68,7 +70,7 @@ const CLUSTER = 255;
 /** Where the text of a script is: nodes that know no lists take it for one, quote this, and do nothing. */
 const LIST_TEXT = fromLatin1('#!upgrade-all-nodes-first\n');
 
-export function encodeCommands({ watched, commands, protocol }: CommandList): Uint8Array {
+export function encodeCommands({ watched, yields = [], commands, protocol }: CommandList): Uint8Array {
   const writer = new ByteWriter().varint(watched.length);
   for (const { key, version, expiresAtMs } of watched) {
     writer
@@ -81,7 +83,7 @@ export function encodeCommands({ watched, commands, protocol }: CommandList): Ui
     writer.varint(words.length);
     for (const word of words) writer.lengthAndBytes(word);
   }
-  return encoded({ text: LIST_TEXT, args: [writer.finish()], protocol }, LIST_SIGN);
+  return encoded({ text: LIST_TEXT, args: [writer.finish(), ...yields], protocol }, LIST_SIGN);
 }
 
 /** Views of `bytes`. @throws MalformedBytes */
@@ -99,7 +101,7 @@ export function decodeProgram(bytes: Uint8Array): Program | CommandList {
   const watched = listIn(list, seenIn);
   const commands = listIn(list, () => listIn(list, bytesIn));
   list.end();
-  return { watched, commands, protocol };
+  return { watched, commands, protocol, ...(args.length > 1 && { yields: args.slice(1) }) };
 }
 
 function scopeIn(reader: ByteReader): ScriptScope {

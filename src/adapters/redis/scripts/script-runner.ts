@@ -9,8 +9,9 @@ import { LIMITS } from '../../../base/limits.js';
 import { errorFields } from '../../../base/log.js';
 import { DraftStore, type ReadKey } from '../../../store/draft-store.js';
 import { nameOf } from '../../../store/databases.js';
-import type { KeyRequest, Script, SeenKey } from '../../../store/requests.js';
+import type { KeyEvent, KeyRequest, Script, SeenKey } from '../../../store/requests.js';
 import { type BuiltKeys, KeyNeeded, type ScriptAnswer, type ScriptEngine } from '../../../store/scripts.js';
+import type { KeyWatch } from '../../../store/watch/key-watch.js';
 import { library } from '../../lua/arguments.js';
 import { Interpreter } from '../../lua/interpreter.js';
 import { type Bounds, Stopped } from '../../lua/machine.js';
@@ -41,6 +42,10 @@ interface Compiled {
 }
 
 export class ScriptRunner implements ScriptEngine {
+  /** Who wants to hear of keys at this node. */
+  watch: KeyWatch | undefined;
+  /** Of the script that runs; undefined while nobody listens. */
+  private events: KeyEvent[] | undefined;
   private readonly table: ReadonlyMap<string, Command>;
   private readonly log: ScriptLog;
   private readonly bounds: Bounds;
@@ -76,7 +81,14 @@ export class ScriptRunner implements ScriptEngine {
     this.draft.begin(read, nowMs);
   }
 
-  run({ program, readsOnly }: Script, keys: readonly KeyRequest[]): ScriptAnswer {
+  run(script: Script, keys: readonly KeyRequest[]): ScriptAnswer {
+    const events = this.watch?.wantsEvents === true ? [] : undefined;
+    this.events = events;
+    const answer = this.answerTo(script, keys);
+    return events === undefined ? answer : { ...answer, events };
+  }
+
+  private answerTo({ program, readsOnly }: Script, keys: readonly KeyRequest[]): ScriptAnswer {
     try {
       const decoded = decodeProgram(program);
       if ('commands' in decoded) return this.repliesTo(decoded, readsOnly, keys);
@@ -115,14 +127,18 @@ export class ScriptRunner implements ScriptEngine {
   }
 
   private repliesTo(list: CommandList, isReadOnly: boolean, keys: readonly KeyRequest[]): ScriptAnswer {
-    const { table, draft, nowMs } = this;
+    const { table, draft, nowMs, events } = this;
     const names = new Set(keys.map(({ key }) => textOf(key)));
     let left: number = LIMITS.maxScriptMemoryBytes;
     const onBytes = (bytes: number, isByField: boolean): void => {
       left -= isByField ? bytes * FIELDS_TAKE : bytes;
       if (left < 0) throw new DcacheError('VALUE_TOO_LARGE', 'the commands handle too much at a time');
     };
-    return runCommands({ table, draft, keys: names, isReadOnly, refusesLarge: true, nowMs, onBytes }, list);
+    return runCommands(
+      { table, draft, keys: names, isReadOnly, refusesLarge: true, nowMs, onBytes, events },
+      list,
+      this.watch,
+    );
   }
 
   private replyOf(
@@ -137,9 +153,9 @@ export class ScriptRunner implements ScriptEngine {
     const onBytes = (bytes: number, isByField: boolean): void => {
       interpreter.machine.step(bytes / (isByField ? FIELD_BYTES_A_STEP : STRING_BYTES_A_STEP));
     };
-    const { isHere } = this;
+    const { isHere, events } = this;
     const within: CommandsWithin = {
-      ...{ table, draft, keys: new Set(declared.map(textOf)), isReadOnly: readsOnly, nowMs, onBytes },
+      ...{ table, draft, keys: new Set(declared.map(textOf)), isReadOnly: readsOnly, nowMs, onBytes, events },
       ...(scope && { scope: { ...scope, isHere } }),
       ...(mayPublish === true && { published: messages }),
     };

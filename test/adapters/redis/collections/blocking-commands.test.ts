@@ -1,6 +1,8 @@
 /** Clients that wait for elements. */
 import { afterEach, beforeEach, expect, test } from 'vitest';
+import { DcacheError } from '../../../../src/base/errors.js';
 import { Access } from '../../../../src/service/access.js';
+import type { KvReply, KvRequest } from '../../../../src/store/requests.js';
 import { FakeRedisPort } from '../../../support/fake-redis-port.js';
 import type { RedisSocket } from '../../../support/redis-socket.js';
 import { EmptyCache } from '../scripts/empty-cache.js';
@@ -8,10 +10,16 @@ import { EmptyCache } from '../scripts/empty-cache.js';
 let port: FakeRedisPort;
 let worker: RedisSocket;
 let other: RedisSocket;
+/** Holds a request up, or has it fail. */
+let meddle: (request: KvRequest) => Promise<void> | undefined;
 
 beforeEach(async () => {
-  const cache = new EmptyCache();
-  port = await FakeRedisPort.open((request) => Promise.resolve(cache.answer(request)));
+  meddle = () => undefined;
+  port = await FakeRedisPort.open(async (request): Promise<KvReply> => {
+    await meddle(request);
+    return cache.answer(request);
+  });
+  const cache = new EmptyCache(undefined, port.watch);
   [worker, other] = [await port.connect(), await port.connect()];
 });
 
@@ -68,6 +76,7 @@ test('one element is taken where two lists get some at once', async () => {
 test('scripts, moves and names that change bring elements too', async () => {
   const fillings = [
     ['EVAL', "return redis.call('RPUSH', KEYS[1], 'x')", '1', 'a'],
+    ['EVAL', "return redis.call('RPUSH', string.char(97), 'x')", '0'],
     ['LMOVE', 'full', 'a', 'LEFT', 'LEFT'],
     ['RENAME', 'full', 'a'],
   ];
@@ -79,7 +88,7 @@ test('scripts, moves and names that change bring elements too', async () => {
     await other.ask(...filling);
     expect(await taken).toBe(bulk('x'));
   }
-  expect(await other.ask('LLEN', 'done')).toBe(':3\r\n');
+  expect(await other.ask('LLEN', 'done')).toBe(':4\r\n');
 });
 
 test('nothing is taken for a client that has gone', async () => {
@@ -166,4 +175,36 @@ test('whoever may use a key no longer is told so while he waits for it', async (
   } finally {
     await guarded.close();
   }
+});
+
+test('who comes later leaves to those who wait what they need, and takes what is beyond that', async () => {
+  const first = worker.ask('BLPOP', 'jobs', '0');
+  await untilWaiting(1);
+  let goOn = (): void => undefined;
+  const held = new Promise<void>((resolve) => (goOn = resolve));
+  meddle = ({ type }) => (type === 'inspect' ? held : undefined);
+  await other.ask('RPUSH', 'jobs', '1', '2');
+  const late = await port.connect();
+  expect(await late.ask('BLPOP', 'jobs', '0')).toBe(popped('jobs', '1'));
+  const second = late.ask('BLPOP', 'jobs', '0');
+  await untilWaiting(2);
+  goOn();
+  expect(await first).toBe(popped('jobs', '2'));
+  await other.ask('RPUSH', 'jobs', '3');
+  expect(await second).toBe(popped('jobs', '3'));
+});
+
+test('a wait begins although its key cannot be asked, and does not end as if there were nothing', async () => {
+  await other.ask('RPUSH', 'jobs', '1');
+  meddle = () => Promise.reject(new DcacheError('SHUTTING_DOWN', 'it stops'));
+  expect(await worker.ask('BLPOP', 'jobs', '0.001')).toBe('-TRYAGAIN it stops\r\n');
+  const taken = worker.ask('BLPOP', 'jobs', '0');
+  await untilWaiting(1);
+  meddle = () => undefined;
+  expect(await taken).toBe(popped('jobs', '1'));
+});
+
+test('a pop of which nobody knows what it has taken ends its connection', async () => {
+  meddle = () => Promise.reject(new DcacheError('OUTCOME_UNKNOWN', 'the link broke'));
+  await expect(worker.ask('BLPOP', 'jobs', '0')).rejects.toThrow('the connection ended');
 });

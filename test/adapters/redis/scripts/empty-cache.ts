@@ -9,6 +9,8 @@ import type { Bounds } from '../../../../src/adapters/lua/machine.js';
 import { isWrite, type KeyRequest, type KvReply, type KvRequest } from '../../../../src/store/requests.js';
 import { isScripted, type ScriptedTransaction } from '../../../../src/store/scripts.js';
 import { SegmentKvStore } from '../../../../src/store/segment-kv-store.js';
+import { KeyNews } from '../../../../src/store/watch/key-news.js';
+import { KeyWatch } from '../../../../src/store/watch/key-watch.js';
 
 export interface Call {
   readonly keys?: readonly string[];
@@ -39,15 +41,18 @@ export function toldBy(reply: KvReply | undefined): string {
 }
 
 export class EmptyCache {
-  readonly store = new SegmentKvStore();
+  readonly store: SegmentKvStore;
   readonly engine: ScriptRunner;
   nowMs = 1_000_000;
   /** Whether keys that a script builds lie with those that it declares. */
   isHere: (key: Uint8Array) => boolean = () => true;
 
-  constructor(bounds?: Bounds) {
+  constructor(bounds?: Bounds, watch = new KeyWatch()) {
+    this.store = new SegmentKvStore({ news: new KeyNews(watch) });
     this.engine =
-      bounds === undefined ? new NodeScripts(NULL_LOGGER).engine : new ScriptRunner(COMMANDS, NULL_LOGGER, bounds);
+      bounds === undefined
+        ? new NodeScripts(NULL_LOGGER, watch).engine
+        : new ScriptRunner(COMMANDS, NULL_LOGGER, bounds);
   }
 
   /** Runs a script, carries out what has come of it, and returns what it was answered. */

@@ -1,0 +1,91 @@
+/** What clients hear of keys that others write at other nodes: tests for a cluster that stands already (replies.test.ts). */
+import { afterEach, beforeEach, expect, test } from 'vitest';
+import { DcacheClient } from '../../src/client/client.js';
+import type { ProcessCluster } from '../support/process-cluster.js';
+import { RedisSocket } from '../support/redis-socket.js';
+import { EVENTS } from './scripts/events.js';
+import type { Line } from './scripts/script.js';
+
+const SETTING = 'notify-keyspace-events';
+
+/** The strings of a reply. */
+export const wordsOf = (reply: string): string[] => reply.split('\r\n').filter((line) => /^[^*$>]/.test(line));
+
+export function testAcrossNodes(cluster: () => ProcessCluster): void {
+  const open: RedisSocket[] = [];
+  let writer: RedisSocket;
+
+  async function connect(id: string, port: 'redis' | 'redisCluster' = 'redis'): Promise<RedisSocket> {
+    const socket = await RedisSocket.open(cluster().planOf(id)[port]);
+    open.push(socket);
+    return socket;
+  }
+
+  /** Resolves with what gives channel and text of the next message. */
+  async function listen(letters: string): Promise<() => Promise<string>> {
+    expect(await (await connect('n2')).ask('CONFIG', 'SET', SETTING, letters)).toBe('+OK\r\n');
+    const listener = await connect('n3', 'redisCluster');
+    await listener.ask('PSUBSCRIBE', '__key*');
+    return async () =>
+      wordsOf(await listener.reply())
+        .slice(2)
+        .join(' ');
+  }
+
+  beforeEach(async () => {
+    writer = await connect('n1');
+    await writer.ask('FLUSHALL');
+  });
+
+  afterEach(async () => {
+    await writer.ask('CONFIG', 'SET', SETTING, '');
+    for (const socket of open.splice(0)) socket.close();
+  });
+
+  test('which events are published is set at any node, for all', async () => {
+    expect(await writer.ask('CONFIG', 'SET', SETTING, 'Exg')).toBe('+OK\r\n');
+    expect(await writer.ask('CONFIG', 'SET', SETTING, 'E?')).toMatch(/^-ERR CONFIG SET failed .* Invalid event class/);
+    for (const id of cluster().founders) {
+      expect(wordsOf(await (await connect(id)).ask('CONFIG', 'GET', 'notify*'))).toEqual([SETTING, 'gxE']);
+    }
+  });
+
+  test('commands have the events that they have in Redis', async () => {
+    const next = await listen('AE');
+    await writer.ask('SELECT', '8');
+    const told: Line[] = [];
+    for (const [line] of EVENTS) {
+      await writer.ask(...line.split(' '));
+      await writer.ask('SET', 'end', '');
+      const events: string[] = [];
+      while (events.at(-1) !== 'set end') events.push((await next()).replace('__keyevent@8__:', ''));
+      told.push([line, events.slice(0, -1).join(', ')]);
+    }
+    expect(told).toEqual(EVENTS);
+  });
+
+  test('a key that the library writes and nobody reads is told to come, to move and to expire, once each', async () => {
+    const next = await listen('Kg$xn');
+    const client = new DcacheClient({ endpoints: cluster().endpoints });
+    await client.set('brief', 'x').finally(() => client.close());
+    await writer.ask('MOVE', 'brief', '1');
+    await writer.ask('SELECT', '1');
+    await writer.ask('PEXPIRE', 'brief', '1');
+    for (const event of ['0 new', '0 set', '1 new', '0 move_from', '1 move_to', '1 expire', '1 expired']) {
+      expect(await next()).toBe(`__keyspace@${event.replace(' ', '__:brief ')}`);
+    }
+    await writer.ask('SET', 'brief', 'x');
+    expect(await next()).toBe('__keyspace@1__:brief new');
+  });
+
+  test('clients at all nodes are woken by a push under a name that a script builds', async () => {
+    const taken: Promise<string>[] = [];
+    for (const id of cluster().founders) {
+      const [worker, watcher] = [await connect(id), await connect(id)];
+      taken.push(worker.ask('BLPOP', 'other', 'jobs', '0'));
+      await cluster().until('it waits', async () => (await watcher.ask('INFO')).includes('blocked_clients:1'));
+    }
+    await writer.ask('EVAL', "redis.call('RPUSH', 'jo' .. 'bs', 'a', 'b', 'c')", '0');
+    expect((await Promise.all(taken)).map((reply) => wordsOf(reply)[1]).sort()).toEqual(['a', 'b', 'c']);
+  });
+}

@@ -1,0 +1,157 @@
+/** Clients of several nodes in the lines of whichever leads their key, on virtual time. */
+import { beforeEach, expect, test } from 'vitest';
+import { TopologyNews } from '../../../src/service/topology.js';
+import { Lines } from '../../../src/service/waiting/lines.js';
+import { type Finding, type Wait, Waits } from '../../../src/service/waiting/waits.js';
+import { KeyWatch } from '../../../src/store/watch/key-watch.js';
+import { raftTopology } from '../../support/topology.js';
+import { VirtualScheduler } from '../../support/virtual-scheduler.js';
+
+const KEY = Buffer.from('jobs');
+
+let scheduler: VirtualScheduler;
+let a: FakeNode, b: FakeNode, c: FakeNode;
+let elements: number;
+let looks: number;
+let served: string[];
+
+class FakeNode {
+  readonly watch = new KeyWatch();
+  readonly links = new Map<string, ReturnType<Lines['open']>>();
+  private readonly lines = new Lines(this.watch, scheduler);
+  private leader = 'a';
+  private readonly topology = new TopologyNews(() => raftTopology([], this.leader));
+  private readonly waits = new Waits({
+    ...{ topology: this.topology, scheduler, wallMs: () => scheduler.nowMs() },
+    keeperAt: (address) => {
+      const link = this.links.get(address) ?? { a, b, c }[address]?.lines.open();
+      if (link !== undefined) this.links.set(address, link);
+      return link;
+    },
+  });
+
+  follow(leader: string): void {
+    this.leader = leader;
+    this.topology.maybeTell();
+  }
+
+  /** @param instead of taking an element that is there */
+  async wait(name: string, instead?: () => Promise<Finding<string>> | undefined): Promise<Wait<string>> {
+    const take = async (): Promise<Finding<string>> => {
+      looks++;
+      if (elements === 0) return 'nothing';
+      const other = await instead?.();
+      if (other === undefined) elements--;
+      return other ?? { result: name };
+    };
+    const wait = this.waits.begin({ keys: [KEY], kind: 'list', take });
+    void wait.outcome.then((result) => served.push(result));
+    await scheduler.advance(1);
+    return wait;
+  }
+
+  push(count = 1): Promise<void> {
+    elements += count;
+    this.watch.onChanged(KEY);
+    return scheduler.settle();
+  }
+}
+
+beforeEach(() => {
+  scheduler = new VirtualScheduler();
+  [a, b, c] = [new FakeNode(), new FakeNode(), new FakeNode()];
+  [elements, looks, served] = [0, 0, []];
+});
+
+test('who has waited longest is served at once, at whichever node, and nothing is left of the line', async () => {
+  for (const [i, node] of [c, a, b, c].entries()) await node.wait(`${i}`);
+  await a.push();
+  expect(served).toEqual(['0']);
+  await a.push(3);
+  expect(served).toEqual(['0', '1', '2', '3']);
+  expect(a.watch.isEmpty).toBe(true);
+});
+
+test('nobody looks while nothing happens, and one looks after a change that brings nothing', async () => {
+  for (const node of [a, b, c]) await node.wait('');
+  looks = 0;
+  await scheduler.advance(600_000);
+  expect(looks).toBe(0);
+  await a.push(0);
+  expect(looks).toBe(1);
+});
+
+test('what has come before the client stands in line is found', async () => {
+  await a.push();
+  await b.wait('late');
+  expect(served).toEqual(['late']);
+});
+
+test('what comes while he finds nothing gives him another turn', async () => {
+  let tries = 0;
+  await b.wait('first', () => {
+    if (tries++ > 0) return undefined;
+    a.watch.onChanged(KEY);
+    return Promise.resolve('nothing');
+  });
+  await a.push();
+  expect(served).toEqual(['first']);
+});
+
+test('after a take-over the order is what it was, whichever node hears of it first', async () => {
+  await c.wait('first');
+  await b.wait('second');
+  await b.push();
+  b.follow('b');
+  await scheduler.advance(50);
+  c.follow('b');
+  await scheduler.advance(50);
+  expect(served).toEqual(['first']);
+  expect([a.watch.takersOf(KEY), b.watch.takersOf(KEY)]).toEqual([0, 1]);
+});
+
+test('who has lost his link gets his place back', async () => {
+  await c.wait('first');
+  await b.wait('second');
+  c.links.get('a')?.close();
+  c.links.clear();
+  await scheduler.advance(100);
+  await a.push();
+  expect(served).toEqual(['first']);
+});
+
+test('a node that hangs holds others up once, however many wait there', async () => {
+  for (let i = 0; i < 3; i++) await c.wait('hung', () => new Promise(() => undefined));
+  await b.wait('next');
+  await a.push();
+  await scheduler.advance(1_000);
+  expect(served).toEqual(['next']);
+});
+
+test('who cannot ask the key keeps his turn', async () => {
+  let tries = 0;
+  await c.wait('first', () => (tries++ < 2 ? Promise.resolve('unsure') : undefined));
+  await b.wait('second');
+  await a.push();
+  await scheduler.advance(200);
+  expect(served).toEqual(['first']);
+});
+
+test('what is being taken when the time is over is not lost', async () => {
+  const wait = await b.wait(
+    '',
+    () => new Promise((resolve) => scheduler.after(10, () => resolve({ result: 'taken' }))),
+  );
+  await a.push();
+  wait.stop('nil');
+  await scheduler.advance(10);
+  expect(served).toEqual(['taken']);
+});
+
+test('who reaches no line at all tries every few seconds', async () => {
+  b.follow('out of reach');
+  await b.wait('alone');
+  await a.push();
+  await scheduler.advance(3_000);
+  expect(served).toEqual(['alone']);
+});

@@ -1,0 +1,74 @@
+/** The link over which a node reaches the lines of another one: in order, until a process ends or something is sent into a cut. */
+import type { Prng } from '../../../src/base/prng.js';
+import type { LineKeeper, Lines, Ticket } from '../../../src/service/waiting/lines.js';
+import type { Party } from '../call.js';
+import { Hop } from '../hop.js';
+import type { Network } from '../network.js';
+import type { VirtualTime } from '../virtual-time.js';
+
+const MAX_DELAY_MS = 10;
+const MAX_NOTICE_MS = 500;
+
+export interface LineLinkParts {
+  readonly time: VirtualTime;
+  readonly network: Network;
+  readonly from: Party;
+  readonly to: Party & { readonly lines: Lines };
+  readonly prng: Prng;
+}
+
+export class LineLink implements LineKeeper {
+  /** The asking end has noticed that it is broken. */
+  isOver = false;
+  private isBroken = false;
+  private readonly parts: LineLinkParts;
+  private readonly keeper: ReturnType<Lines['open']>;
+  private readonly there: Hop;
+  private readonly back: Hop;
+  private readonly asked = new Set<(isTurn: boolean) => void>();
+
+  constructor(parts: LineLinkParts) {
+    const { time, from, to, prng } = parts;
+    this.parts = parts;
+    this.keeper = to.lines.open();
+    this.there = new Hop({ time, prng, maxDelayMs: MAX_DELAY_MS, from: from.thread, to: to.thread });
+    this.back = new Hop({ time, prng, maxDelayMs: MAX_DELAY_MS, from: to.thread, to: from.thread });
+    for (const { thread } of [from, to]) thread.whenEnded(() => this.break());
+  }
+
+  untilTurn(ticket: Ticket): Promise<boolean> {
+    return new Promise((resolve) => {
+      this.asked.add(resolve);
+      const answer = (isTurn: boolean): void =>
+        this.send(this.back, () => {
+          this.asked.delete(resolve);
+          resolve(isTurn);
+        });
+      this.send(this.there, () => void this.keeper.untilTurn(ticket).then(answer));
+    });
+  }
+
+  leave(id: number): void {
+    this.send(this.there, () => this.keeper.leave(id));
+  }
+
+  private send(hop: Hop, task: () => void): void {
+    const { network, from, to } = this.parts;
+    if (!network.connects(from.host, to.host)) this.break();
+    hop.send(() => {
+      if (!this.isBroken) task();
+    });
+  }
+
+  /** Each end notices in its own time: a client may stand in a line twice for a while. */
+  private break(): void {
+    if (this.isBroken) return;
+    this.isBroken = true;
+    const { from, to, prng } = this.parts;
+    to.thread.after(prng.between(1, MAX_NOTICE_MS), () => this.keeper.close());
+    from.thread.after(prng.between(1, MAX_NOTICE_MS), () => {
+      this.isOver = true;
+      for (const resolve of this.asked) resolve(false);
+    });
+  }
+}

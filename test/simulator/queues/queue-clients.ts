@@ -1,0 +1,218 @@
+/**
+ * Clients of one list, at whichever nodes: some push, others wait for elements. Their pushes and pops have to be linearizable, up to a last
+ * pop that finds nothing: so no element is lost or given twice. When all is healed, each who still waits has to stand in line at the node
+ * that leads the list, no element may lie there, and the next ones go to them in the order in which they came (I24).
+ *
+ * Who pushes also sets keys that live for a moment, none twice: of each at most one `expired` may be told (I25).
+ */
+import { fromLatin1, toLatin1 } from '../../../src/base/bytes.js';
+import { DcacheError } from '../../../src/base/errors.js';
+import type { Prng } from '../../../src/base/prng.js';
+import { leaderOfKey } from '../../../src/service/topology.js';
+import type { Finding } from '../../../src/service/waiting/waits.js';
+import { ALWAYS } from '../../../src/store/requests.js';
+import { checkLinearizability } from '../../checker/check.js';
+import { HistoryRecorder } from '../../checker/recorder.js';
+import { pause } from '../administrator.js';
+import type { Life } from '../life.js';
+import type { World } from '../world.js';
+import { LineLink } from './line-link.js';
+import { type QueueInput, queueModel, type QueueResult } from './queue-model.js';
+import { QUEUE, QueueNode } from './queue-node.js';
+
+const PUSHERS = 2;
+const MAX_THINK_MS = 600;
+const LOOK_MS = 100;
+const MAX_CHECKER_STEPS = 100_000;
+
+interface Waiting {
+  readonly client: string;
+  readonly node: QueueNode;
+}
+
+export class QueueClients {
+  /** What is waited for at the end; undefined when all is well. */
+  problem: string | undefined;
+  private readonly world: World;
+  private readonly prng: Prng;
+  private readonly nodes = new WeakMap<Life, QueueNode>();
+  private readonly history = new HistoryRecorder<QueueInput, QueueResult>();
+  /** In the order in which they began. */
+  private readonly waiting = new Set<Waiting>();
+  private readonly expired = new Set<string>();
+  /** Clients that have not gone home. */
+  private atWork = 0;
+  private numbers = 0;
+  private isStopped = false;
+
+  constructor(world: World, prng: Prng) {
+    this.world = world;
+    this.prng = prng;
+  }
+
+  /** None where keys may go by themselves, or the plain store stands in, which tells of no changes. */
+  private get workers(): number {
+    const { workload, memoryRules, ecc, store } = this.world.parameters;
+    const keepsAll = memoryRules.every(({ maxBytes }) => maxBytes === Infinity) && ecc?.loss === undefined;
+    return keepsAll && (ecc !== undefined || store !== 'map') ? workload.queueWorkers : 0;
+  }
+
+  start(): void {
+    if (this.workers === 0) return;
+    for (let i = 0; i < PUSHERS; i++) void this.repeat((node) => this.produce(`pusher ${i}`, node));
+    for (let i = 0; i < this.workers; i++) void this.repeat((node) => this.consume(`worker ${i}`, node));
+  }
+
+  onLife(life: Life): void {
+    if (this.workers === 0) return;
+    const { time, network } = this.world;
+    const links = new Map<string, LineLink>();
+    const linkTo = (address: string): LineLink | undefined => {
+      if (links.get(address)?.isOver === false) return links.get(address);
+      const to = this.nodeAt(address);
+      if (to === undefined || !network.connects(life.host, to.host)) return undefined;
+      return links.set(address, new LineLink({ time, network, from, to, prng: this.prng })).get(address);
+    };
+    const from = new QueueNode(life, () => time.nowMs, linkTo);
+    this.nodes.set(life, from);
+    life.watch.listen('x', ({ key }) => this.onExpired(toLatin1(key), life.host));
+  }
+
+  /** Everything is healed: nobody begins anything, and those who wait are served. */
+  async finish(): Promise<void> {
+    const { world, waiting } = this;
+    this.isStopped = true;
+    if (this.workers === 0) return;
+    await this.until('clients of the queue wait for an answer', () => this.atWork === waiting.size);
+    await this.until('the cluster is not whole', () => world.mode.disagreement() === undefined);
+    while (waiting.size > 0) {
+      await this.until('I24: a wait has no place at the node that leads its key', () => this.areAllInLine());
+      await this.untilTaken();
+      await this.serveOne();
+    }
+    await this.until('the queue does not get empty', async (node) => {
+      return (await this.perform('the last', node, { type: 'pop' })) === null;
+    });
+    const { verdict } = checkLinearizability(queueModel, this.history.operations(), {
+      maxStepsPerKey: MAX_CHECKER_STEPS,
+    });
+    if (verdict === 'violation') world.invariants.fail('pushes and pops are linearizable', 'see the trace');
+    else if (verdict !== 'undecided') world.reach.count('queues found linearizable');
+    this.problem = undefined;
+  }
+
+  private async serveOne(): Promise<void> {
+    const { world, waiting } = this;
+    const [first] = waiting;
+    if (first === undefined) return;
+    const [count, beganMs] = [waiting.size, world.time.nowMs];
+    let isCalm = this.areAllInLine();
+    const forget = [...waiting].map(({ node }) => node.life.topology.listen(() => (isCalm = false)));
+    await this.push('the last', first.node);
+    await this.untilTaken();
+    for (const each of forget) each();
+    // Whoever takes a second is passed over.
+    if (!isCalm || waiting.size === count || world.time.nowMs - beganMs > 900) return;
+    if (waiting.has(first)) world.invariants.fail('I24: who has waited longest is served', `not ${first.client}`);
+    else if (count > 1) world.reach.count('waits served in their order');
+  }
+
+  private untilTaken(): Promise<void> {
+    return this.until('I24: an element lies there while somebody waits', async (node) => {
+      return this.waiting.size === 0 || (await node.hasElements()) === false;
+    });
+  }
+
+  private areAllInLine(): boolean {
+    return [...this.waiting].every(({ node }) => {
+      const leader = this.nodeAt(leaderOfKey(node.life.topology.current, QUEUE));
+      return leader?.life.watch.takersOf(QUEUE) === this.waiting.size;
+    });
+  }
+
+  private async until(problem: string, holds: (node: QueueNode) => boolean | Promise<boolean>): Promise<void> {
+    this.problem = problem;
+    for (let isSo = false; !isSo; await pause(this.world, LOOK_MS)) {
+      const node = this.someNode();
+      isSo = node !== undefined && (await holds(node));
+    }
+  }
+
+  private async repeat(work: (node: QueueNode) => Promise<void>): Promise<void> {
+    this.atWork++;
+    while (!this.isStopped) {
+      const node = this.someNode();
+      if (node !== undefined) await work(node);
+      await pause(this.world, this.prng.between(1, MAX_THINK_MS));
+    }
+    this.atWork--;
+  }
+
+  /** Not while something lies there: another push would wake whoever was forgotten. */
+  private async produce(client: string, node: QueueNode): Promise<void> {
+    if ((await node.hasElements()) !== false) return;
+    await Promise.all(Array.from({ length: this.prng.between(1, 2) }, () => this.push(client, node)));
+    const key = fromLatin1(`brief ${++this.numbers}`);
+    const lifetime = { type: 'ttl', ttlMs: this.prng.between(1, MAX_THINK_MS) } as const;
+    await node.ask({ type: 'set', key, value: key, lifetime, condition: ALWAYS, returnOld: false });
+  }
+
+  private async consume(client: string, node: QueueNode): Promise<void> {
+    const take = async (): Promise<Finding<boolean>> => {
+      const hasElements = await node.hasElements();
+      if (hasElements !== true) return hasElements === false ? 'nothing' : 'unsure';
+      const popped = await this.perform(client, node, { type: 'pop' });
+      if (popped instanceof DcacheError) return popped.outcome === 'unknown' ? { result: false } : 'unsure';
+      return popped === null ? 'nothing' : { result: true };
+    };
+    const waiting = { client, node };
+    const leader = (): string => leaderOfKey(node.life.topology.current, QUEUE);
+    const before = leader();
+    const isServed = await node.run(() => {
+      const wait = node.waits.begin({ keys: [QUEUE], kind: 'list', take });
+      this.waiting.add(waiting);
+      if (this.prng.chance(1, 4)) {
+        node.thread.after(this.prng.between(1, MAX_THINK_MS), () => {
+          if (!this.isStopped) wait.stop(false);
+        });
+      }
+      return wait.outcome;
+    });
+    this.waiting.delete(waiting);
+    if (isServed === true && before !== '' && before !== leader())
+      this.world.reach.count('waits served after a take-over');
+  }
+
+  private async push(client: string, node: QueueNode): Promise<void> {
+    await this.perform(client, node, { type: 'push', element: `e${++this.numbers}` });
+  }
+
+  private async perform(client: string, node: QueueNode, input: QueueInput): Promise<QueueResult | DcacheError> {
+    const { time, trace } = this.world;
+    const call = this.history.invoke(client, { key: 'queue', input }, time.nowMs);
+    trace.record(time.nowMs, client, queueModel.describe(input, undefined), node.host, call.id);
+    const result = await (input.type === 'push' ? node.command('rpush', input.element) : node.command('lpop'));
+    trace.record(time.nowMs, client, 'returns', call.id, result instanceof DcacheError ? result.code : String(result));
+    if (!(result instanceof DcacheError)) call.done(result, time.nowMs);
+    else if (result.outcome === 'unknown') call.unknown(time.nowMs);
+    else call.notDone(time.nowMs);
+    return result;
+  }
+
+  private onExpired(key: string, host: string): void {
+    if (!key.startsWith('brief ')) return;
+    if (this.expired.has(key)) this.world.invariants.fail('I25: an event is told at most once', `${key}, by ${host}`);
+    this.expired.add(key);
+    this.world.reach.count('ends of keys told');
+  }
+
+  private someNode(): QueueNode | undefined {
+    const { life } = this.prng.pick(this.world.nodes);
+    return life?.alive === true ? this.nodes.get(life) : undefined;
+  }
+
+  private nodeAt(address: string): QueueNode | undefined {
+    const life = this.world.nodes.find(({ clientAddress }) => clientAddress === address)?.life;
+    return life?.alive === true ? this.nodes.get(life) : undefined;
+  }
+}

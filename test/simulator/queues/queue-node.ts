@@ -1,0 +1,71 @@
+/** One life of a node as the clients of a queue have it: its lines and waits, put together as in src/adapters/pubsub, and Redis' commands. */
+import { decodeReplies, encodeCommands } from '../../../src/adapters/redis/scripts/program.js';
+import { assert } from '../../../src/base/assert.js';
+import { fromLatin1, toLatin1 } from '../../../src/base/bytes.js';
+import { DcacheError } from '../../../src/base/errors.js';
+import { type LineKeeper, Lines } from '../../../src/service/waiting/lines.js';
+import { Waits } from '../../../src/service/waiting/waits.js';
+import type { KvReply, KvRequest } from '../../../src/store/requests.js';
+import type { Life } from '../life.js';
+import type { SimThread } from '../thread.js';
+import type { QueueResult } from './queue-model.js';
+
+export const QUEUE = fromLatin1('queue');
+const TIMEOUT_MS = 2_000;
+
+export class QueueNode {
+  readonly life: Life;
+  readonly host: string;
+  readonly thread: SimThread;
+  readonly lines: Lines;
+  readonly waits: Waits;
+
+  constructor(life: Life, wallMs: () => number, keeperAt: (address: string) => LineKeeper | undefined) {
+    this.life = life;
+    this.host = life.host;
+    this.thread = life.dataThread;
+    this.lines = new Lines(life.watch, this.thread);
+    this.waits = new Waits({ topology: life.topology, scheduler: this.thread, wallMs, keeperAt });
+  }
+
+  /** What `work` comes to on the main thread; undefined if the process ends before. */
+  run<Result>(work: () => Promise<Result>): Promise<Result | undefined> {
+    return new Promise((resolve, reject) => {
+      if (!this.thread.alive) return resolve(undefined);
+      const forget = this.thread.whenEnded(() => resolve(undefined));
+      this.thread.post(() => void work().finally(forget).then(resolve, reject));
+    });
+  }
+
+  async ask(request: KvRequest): Promise<KvReply | DcacheError> {
+    try {
+      const reply = await this.run(() => this.life.execute(request, TIMEOUT_MS, false));
+      if (reply?.type === 'rejected') return new DcacheError(reply.code, reply.message);
+      return reply ?? new DcacheError('OUTCOME_UNKNOWN', 'the process has ended');
+    } catch (error) {
+      if (error instanceof DcacheError && error.code !== 'INTERNAL') return error;
+      throw error;
+    }
+  }
+
+  /** Undefined: it cannot be told now. */
+  async hasElements(): Promise<boolean | undefined> {
+    const reply = await this.ask({ type: 'inspect', key: QUEUE });
+    return reply instanceof DcacheError ? undefined : reply.type === 'inspect' && reply.found;
+  }
+
+  /** @param args behind the key */
+  async command(name: string, ...args: readonly string[]): Promise<QueueResult | DcacheError> {
+    const commands = [[fromLatin1(name), QUEUE, ...args.map(fromLatin1)]];
+    const script = { program: encodeCommands({ watched: [], commands, protocol: 2 }), readsOnly: false };
+    const requests = [{ type: 'get', key: QUEUE, hash: { type: 'any' } }] as const;
+    const reply = await this.ask({ type: 'transaction', key: QUEUE, unchanged: [], requests, script });
+    if (reply instanceof DcacheError) return reply;
+    assert(reply.type === 'transaction' && reply.told !== undefined, 'commands are answered with replies');
+    const replies = decodeReplies(reply.told);
+    assert(typeof replies === 'object' && !('refused' in replies), 'a push or a pop is carried out');
+    const [first = '', element = ''] = replies.map(toLatin1).join('').split('\r\n');
+    assert(!first.startsWith('-'), first);
+    return first.startsWith(':') ? Number(first.slice(1)) : first === '$-1' ? null : element;
+  }
+}

@@ -1,0 +1,11 @@
+/** Channels and waits of a node that a test makes up: its setting is in force as soon as it is asked for. */
+import { PubSub, type PubSubParts } from '../../src/adapters/pubsub/pubsub.js';
+import { PLAIN } from '../../src/adapters/security/dialer.js';
+import { NULL_LOGGER } from '../../src/base/log.js';
+import { KeyWatch } from '../../src/store/watch/key-watch.js';
+
+export function newPubSub(topology: PubSubParts['topology'], ownAddress = '', watch = new KeyWatch()): PubSub {
+  const setKeyEvents = (letters: string): Promise<void> => Promise.resolve(pubSub.notifications.onSetting(letters));
+  const pubSub = new PubSub({ topology, ownAddress, watch, setKeyEvents, dialer: PLAIN, logger: NULL_LOGGER });
+  return pubSub;
+}
