@@ -19,8 +19,8 @@ export interface Listener {
   readonly name: Uint8Array;
   /** The bytes are not kept. */
   onMessage(message: Message): void;
-  /** The connection was lost, and stands again: what was published meanwhile is not heard any more. */
-  onMissed(): void;
+  /** The connection was lost, and stands again: what was published meanwhile is not heard any more. @param refusal nor is anything else */
+  onMissed(refusal?: DcacheError): void;
 }
 
 /** @param take may throw a DcacheError for what it cannot read */
@@ -44,7 +44,7 @@ export function listenerOf(
         });
       }
     },
-    onMissed: () => onMissed(new DcacheError('UNREACHABLE', 'the connection was lost for a moment')),
+    onMissed: (refusal) => onMissed(refusal ?? new DcacheError('UNREACHABLE', 'the connection was lost for a moment')),
   };
 }
 
@@ -58,6 +58,9 @@ export class ClientChannels {
   /** By the number of the question on the link that stands. */
   private listening = new Map<number, Listener>();
   private readonly listeners = new Set<Listener>();
+  private isReturning = false;
+  /** Questions of the program that are not answered. */
+  private underWay = 0;
   private isClosed = false;
 
   constructor(endpoints: readonly string[], dialer: Dialer, timeoutMs: number) {
@@ -83,7 +86,7 @@ export class ClientChannels {
         this.listening.delete(number);
         await this.link?.ask({ type: 'unlisten', number });
       }
-      if (this.listeners.size === 0) this.link?.close();
+      if (this.listeners.size === 0 && this.underWay === 0) this.link?.close();
     };
   }
 
@@ -109,7 +112,9 @@ export class ClientChannels {
       if (this.isClosed) throw new DcacheError('SHUTTING_DOWN', 'the client is closed; make a new one');
       const link = this.standing();
       const hadStood = link.hasStood;
+      this.underWay++;
       const answer = await work(link);
+      this.underWay--;
       if (answer?.failure !== undefined) throw answer.failure;
       if (answer !== undefined) return answer;
       if (hadStood || link.hasStood) {
@@ -142,7 +147,7 @@ export class ClientChannels {
         if (this.link !== link) return;
         this.link = undefined;
         this.at++;
-        if (this.listeners.size > 0 && !this.isClosed) void this.listenAgain();
+        if (this.listeners.size > 0 && !this.isReturning) void this.listenAgain();
       },
     });
     this.link = link;
@@ -152,15 +157,19 @@ export class ClientChannels {
 
   /** Until somebody answers, or nobody listens any more. */
   private async listenAgain(): Promise<void> {
+    this.isReturning = true;
     for (let pauseMs = FIRST_PAUSE_MS; this.listeners.size > 0; pauseMs = Math.min(LONGEST_PAUSE_MS, 2 * pauseMs)) {
       const link = this.standing();
-      const listeners = [...this.listeners];
+      const there = new Set(this.listening.values());
+      const listeners = [...this.listeners].filter((listener) => !there.has(listener));
       const answers = await Promise.all(listeners.map((listener) => this.listenOn(link, listener)));
-      if (answers.every((answer) => answer !== undefined)) return listeners.forEach((listener) => listener.onMissed());
-      // The end of a link that has stood begins this anew.
-      if (link.hasStood) return;
+      if (this.link === link) {
+        this.isReturning = false;
+        return listeners.forEach((listener, i) => listener.onMissed(answers[i]?.failure));
+      }
       await pause(pauseMs);
     }
+    this.isReturning = false;
   }
 }
 

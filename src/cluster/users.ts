@@ -31,6 +31,8 @@ export interface User {
   readonly role: Role;
   /** Of the keys that he may read and write; none: all keys. */
   readonly prefixes: readonly Uint8Array[];
+  /** Patterns of the channels that he may use, one at least; left out: those whose names begin as his keys do. From cluster version 5 on. */
+  readonly channels?: readonly Uint8Array[];
   /** Any of them is right, so that a password can be changed while programs still use the old one. None: only a certificate is. */
   readonly passwords: readonly PasswordHash[];
   /** Whoever says nothing of himself is this user. Only of DEFAULT_USER, and only without passwords. */
@@ -53,6 +55,8 @@ export interface UserChange {
   readonly name: string;
   readonly role?: Role;
   readonly prefixes?: readonly Uint8Array[];
+  /** None: as his keys again. */
+  readonly channels?: readonly Uint8Array[];
   /** `replace`: the new password is the only one; `add`: those that he has go on; `none`: see User.passwords and needsNoPassword. */
   readonly password?: { readonly type: 'replace' | 'add'; readonly hash: PasswordHash } | { readonly type: 'none' };
 }
@@ -106,10 +110,12 @@ export function planUserChange(users: Users, change: UserChange): UserCommand {
   if (before === undefined && users.length >= LIMITS.maxUsers) {
     throw invalid(`a cluster has at most ${LIMITS.maxUsers} users; remove one first`);
   }
+  const channels = change.channels ?? before?.channels ?? [];
   const user: User = {
     name,
     role,
     prefixes: change.prefixes ?? before?.prefixes ?? [],
+    ...(channels.length > 0 && { channels }),
     passwords: passwordsAfter(before?.passwords ?? [], password),
     needsNoPassword: password === undefined ? (before?.needsNoPassword ?? false) : needsNone(name, password.type),
   };
@@ -135,13 +141,14 @@ function needsNone(name: string, type: 'replace' | 'add' | 'none'): boolean {
   return name === DEFAULT_USER && type === 'none';
 }
 
-function checkSize({ name, prefixes, passwords }: User): void {
+function checkSize({ name, prefixes, channels = [], passwords }: User): void {
   if (passwords.length > LIMITS.maxUserPasswords) {
     throw invalid(`${name} has ${LIMITS.maxUserPasswords} passwords already: set one that replaces them`);
   }
-  const bytes = prefixes.reduce((sum, prefix) => sum + prefix.length, 0);
-  if (prefixes.length > LIMITS.maxUserPrefixes || bytes > LIMITS.maxUserPrefixBytes) {
-    const most = `${LIMITS.maxUserPrefixes} prefixes, of ${LIMITS.maxUserPrefixBytes} bytes together`;
+  const all = [...prefixes, ...channels];
+  const bytes = all.reduce((sum, prefix) => sum + prefix.length, 0);
+  if (all.length > LIMITS.maxUserPrefixes || bytes > LIMITS.maxUserPrefixBytes) {
+    const most = `${LIMITS.maxUserPrefixes} prefixes and patterns of channels, of ${LIMITS.maxUserPrefixBytes} bytes together`;
     throw invalid(`a user has at most ${most}`);
   }
   if (prefixes.some(({ length }) => length === 0))

@@ -132,6 +132,7 @@ export class NodeAdmin implements ClusterAdmin {
       const way = 'start all nodes with --cluster-secret-file, or with certificates';
       throw new DcacheError('INVALID_ARGUMENT', `${why}: ${way}`);
     }
+    if (setting.channels !== undefined) this.requireChannels('channels of users');
     await this.atLeaderWithUsers(
       async (control) => control.changeUser(await withHash(setting)),
       (address) => setUser(address, setting, CHANGE_TIMEOUT_MS, this.parts.dialer),

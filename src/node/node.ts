@@ -240,13 +240,8 @@ export class Node {
 
   /** Clients, each connection. */
   private get connected(): readonly Connected[] {
-    const redis = [
-      { protocol: 'Redis', server: this.redisServer },
-      { protocol: 'Redis Cluster', server: this.redisClusterServer },
-    ].flatMap(({ protocol, server }) =>
-      (server?.visitors ?? []).map(({ from, user }) => ({ from, protocol, user: user?.name ?? '' })),
-    );
-    return [...this.clientServer.clients, ...redis];
+    const redis = [this.redisServer, this.redisClusterServer].flatMap((server) => server?.connected ?? []);
+    return [...this.clientServer.clients, ...[...this.pubSub.guests].map((describe) => describe()), ...redis];
   }
 
   /** Why the node does not serve now, undefined when it does. */

@@ -254,15 +254,16 @@ function when(atMs: number): string {
 
 export function clients({ clients: all }: Pick<Overview, 'clients'>): readonly Child[] {
   if (all.length === 0) return [element('p', {}, 'Nobody is connected.')];
-  const rows = all.map(({ from, connections, protocol, user, nodes: names }) => [
+  const rows = all.map(({ from, connections, listening, protocol, user, nodes: names }) => [
     from,
     connections,
+    listening,
     protocol,
     user === '' ? '–' : user,
     names.join(', '),
   ]);
-  const head = ['from', 'connections', 'by', 'user', 'to'];
-  return [table('Clients', head, rows, head.slice(2), EXPLAINED)];
+  const head = ['from', 'connections', 'listening', 'by', 'user', 'to'];
+  return [table('Clients', head, rows, head.slice(3), EXPLAINED)];
 }
 
 /** What "RS(3,2)" says. */

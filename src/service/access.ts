@@ -227,13 +227,6 @@ export class Visitor {
     if (refusal !== undefined) throw refusal;
   }
 
-  /** Whether he may listen to, and publish on, the channel of that name: with some of the keys go the channels whose names begin alike. */
-  mayUseName(name: Uint8Array): boolean {
-    if (this.isFree()) return true;
-    const { user } = this;
-    return user !== undefined && mayUseKey(user, name);
-  }
-
   /** Those that he may know of. Throws NOT_AUTHENTICATED. */
   visible<Entry extends { readonly key: Uint8Array }>(entries: readonly Entry[]): readonly Entry[] {
     const user = this.isFree() ? undefined : this.known();
@@ -241,7 +234,8 @@ export class Visitor {
     return entries.filter(({ key }) => mayUse(user, key));
   }
 
-  private isFree(): boolean {
+  /** Whether no user's rights bind him. */
+  isFree(): boolean {
     const { identity, needsUser } = this.options;
     return identity.node === 'proven' || (this.access.isOpen && needsUser !== true);
   }

@@ -43,11 +43,11 @@ export interface UserSetting extends Omit<UserChange, 'password'> {
 }
 
 /** What may be told of a user. */
-export interface UserReport extends Pick<User, 'name' | 'role' | 'prefixes' | 'needsNoPassword'> {
+export interface UserReport extends Pick<User, 'name' | 'role' | 'prefixes' | 'channels' | 'needsNoPassword'> {
   /** How many are right. */
   readonly passwords: number;
 }
 
-export function reportUser({ name, role, prefixes, passwords, needsNoPassword }: User): UserReport {
-  return { name, role, prefixes, passwords: passwords.length, needsNoPassword };
+export function reportUser({ name, role, prefixes, channels, passwords, needsNoPassword }: User): UserReport {
+  return { name, role, prefixes, ...(channels && { channels }), passwords: passwords.length, needsNoPassword };
 }

@@ -115,3 +115,26 @@ test('where nobody answers, the client says so in its time', async () => {
   const client = clientOf({ endpoints: [`127.0.0.1:${port}`], timeoutMs: 300 });
   await expect(client.publish('news', '1')).rejects.toMatchObject({ code: 'UNREACHABLE' });
 });
+
+test('a program that has to try several nodes listens once at the one that it finds', async () => {
+  const nodes = await openNodes(4);
+  const client = clientOf<string>({ endpoints: nodes.map(({ address }) => address) });
+  let missed = 0;
+  await client.subscribe(
+    'news',
+    () => undefined,
+    () => missed++,
+  );
+  for (const node of nodes.slice(0, 3).reverse()) await node.stop();
+  await waitFor('it listens again', () => missed > 0);
+  expect([await client.publish('news', 'once'), missed]).toEqual([1, 1]);
+});
+
+test('a message may be large', async () => {
+  const [node] = await openNodes(1);
+  const client = clientOf<string>({ endpoints: [node?.address ?? ''] });
+  let heard = '';
+  await client.subscribe('news', (text) => (heard = text));
+  expect(await client.publish('news', 'x'.repeat(2_000_000))).toBe(1);
+  await waitFor('it has heard that', () => heard.length === 2_000_000);
+});

@@ -9,7 +9,7 @@ describeFormat('a user command', { some: someUserCommand, encode: encodeUserComm
 test('what cannot be is refused by name', () => {
   const bytes = encodeUserCommand({ type: 'set-user', user: user('ann') });
   expect(() => decodeUserCommand(bytes.with(0, 2))).toThrow('not a user command');
-  expect(() => decodeUserCommand(bytes.with(1, 2))).toThrow('format 2');
+  expect(() => decodeUserCommand(bytes.with(1, 3))).toThrow('format 3');
   expect(() => decodeUserCommand(bytes.with(2, 9))).toThrow('unknown kind 9');
   expect(() => decodeUserCommand(bytes.with(4, 0x20))).toThrow('not a user name');
   expect(() => decodeUserCommand(bytes.with(7, 3))).toThrow('not a role');

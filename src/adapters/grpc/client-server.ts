@@ -223,7 +223,7 @@ export class ClientServer {
   get clients(): readonly Connected[] {
     return [...this.sessions]
       .filter(({ isOfClient }) => isOfClient)
-      .map(({ visitor }) => ({ from: visitor.from, protocol: 'gRPC', user: visitor.user?.name ?? '' }));
+      .map(({ visitor }) => ({ from: visitor.from, protocol: 'gRPC', user: visitor.user?.name ?? '', listening: 0 }));
   }
 
   private openSession(call: ServerDuplexStream<Buffer, SessionResponse>, visitor: Visitor): void {

@@ -5,9 +5,9 @@ import { isRole, ROLES, type Role } from '../../cluster/users.js';
 import type { UserReport, UserSetting } from '../../service/cluster-admin.js';
 import type { SetUserRequest, UserStatus } from './generated/dcache/v1/cluster.js';
 
-export function writeUserSetting({ name, role, prefixes, password }: UserSetting): SetUserRequest {
+export function writeUserSetting({ name, role, prefixes, channels, password }: UserSetting): SetUserRequest {
   const keys = prefixes && { prefixes: [...prefixes] };
-  return { name, role, keys, password: writePassword(password) };
+  return { name, role, keys, channels: channels && { patterns: [...channels] }, password: writePassword(password) };
 }
 
 function writePassword(password: UserSetting['password']): SetUserRequest['password'] {
@@ -24,11 +24,12 @@ function writePassword(password: UserSetting['password']): SetUserRequest['passw
 }
 
 /** Keeps nothing of the message itself, which holds the password. Throws INVALID_ARGUMENT. */
-export function readUserSetting({ name, role, keys, password }: SetUserRequest): UserSetting {
+export function readUserSetting({ name, role, keys, channels, password }: SetUserRequest): UserSetting {
   return {
     name,
     ...(role === undefined ? {} : { role: readRole(role) }),
     ...(keys === undefined ? {} : { prefixes: keys.prefixes.map(copyBytes) }),
+    ...(channels === undefined ? {} : { channels: channels.patterns.map(copyBytes) }),
     ...(password === undefined ? {} : { password: readPassword(password) }),
   };
 }
@@ -50,9 +51,14 @@ function readRole(text: string): Role {
 }
 
 export function writeUserReport(report: UserReport): UserStatus {
-  return { ...report, prefixes: [...report.prefixes] };
+  return { ...report, prefixes: [...report.prefixes], channels: [...(report.channels ?? [])] };
 }
 
-export function readUserReport({ role, prefixes, ...report }: UserStatus): UserReport {
-  return { ...report, role: readRole(role), prefixes: prefixes.map(copyBytes) };
+export function readUserReport({ role, prefixes, channels, ...report }: UserStatus): UserReport {
+  return {
+    ...report,
+    role: readRole(role),
+    prefixes: prefixes.map(copyBytes),
+    ...(channels.length > 0 && { channels: channels.map(copyBytes) }),
+  };
 }

@@ -10,7 +10,7 @@ export class Message {
   readonly isSharded: boolean;
   readonly channel: Uint8Array;
   readonly data: Uint8Array;
-  private readonly forms = new Map<string, Uint8Array>();
+  private readonly forms = new Map<string | number, Uint8Array>();
 
   constructor(isSharded: boolean, channel: Uint8Array, data: Uint8Array) {
     this.isSharded = isSharded;
@@ -19,7 +19,7 @@ export class Message {
   }
 
   /** As it is sent to all who take it in the form of that name: made once for them. */
-  inForm(name: string, make: (message: this) => Uint8Array): Uint8Array {
+  inForm(name: string | number, make: (message: this) => Uint8Array): Uint8Array {
     let form = this.forms.get(name);
     if (form === undefined) {
       form = make(this);

@@ -1,12 +1,14 @@
 /** A client of our own library on its link: what it listens to, and may publish. */
 import { DcacheError } from '../../base/errors.js';
 import type { Visitor } from '../../service/access.js';
+import type { Connected } from '../../service/activity/connected-clients.js';
 import type { Connection, ConnectionListener } from '../data-link/connection.js';
-import { literalPrefix } from '../redis/glob.js';
 import { AnsweringEnd } from './answering-end.js';
 import type { Message, Subject, Subscriber } from './channels.js';
+import { MAX_PAYLOAD_BYTES } from './peer-link.js';
 import type { PubSub } from './pubsub.js';
 import type { Answer, Question } from './questions.js';
+import { mayUseChannel } from './rights.js';
 
 const DONE: Answer = { numbers: [], names: [] };
 
@@ -20,17 +22,17 @@ export function guestOf(pubSub: PubSub, connection: Connection, visitor: Visitor
   /** By the number of the question that has begun it. */
   const listening = new Map<number, Listening>();
 
-  const requireName = (name: Uint8Array): void => {
-    if (visitor.mayUseName(name)) return;
+  const requireName = (name: Uint8Array, subject?: Subject): void => {
+    if (mayUseChannel(visitor, name, subject)) return;
     throw new DcacheError('NOT_ALLOWED', `the user may not use the channel "${Buffer.from(name).toString()}"`);
   };
 
   const listen = async (number: number, subject: Subject, view: Uint8Array): Promise<Answer> => {
     visitor.may('read');
-    requireName(subject === 'pattern' ? literalPrefix(view) : view);
+    requireName(view, subject);
     const name = Uint8Array.from(view);
     const onMessage = (message: Message): void => {
-      if (visitor.mayUseName(message.channel)) end.tell(number, message);
+      if (mayUseChannel(visitor, message.channel)) end.tell(number, message);
     };
     const one = { subject, name, onMessage };
     listening.set(number, one);
@@ -57,10 +59,19 @@ export function guestOf(pubSub: PubSub, connection: Connection, visitor: Visitor
     return pubSub.publish(isSharded, channel, data).then((receivers) => ({ numbers: [receivers], names: [] }));
   };
 
+  const describe = (): Connected => {
+    const { from, user } = visitor;
+    return { from, protocol: 'gRPC', user: user?.name ?? '', listening: Number(listening.size > 0) };
+  };
+  pubSub.guests.add(describe);
+  // Nobody unknown has the node keep memory for him.
+  if (visitor.isFree() || visitor.user !== undefined) connection.maxPayloadBytes = MAX_PAYLOAD_BYTES;
+
   const end = new AnsweringEnd({
     connection,
     answer,
     onClosed: () => {
+      pubSub.guests.delete(describe);
       for (const number of [...listening.keys()]) stop(number);
     },
   });

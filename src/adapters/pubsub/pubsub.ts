@@ -10,6 +10,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { eventLoopScheduler } from '../../actors/runtime/scheduler.js';
 import { DcacheError } from '../../base/errors.js';
 import type { Logger } from '../../base/log.js';
+import type { Connected } from '../../service/activity/connected-clients.js';
 import type { TopologyNews } from '../../service/topology.js';
 import { type LineKeeper, Lines } from '../../service/waiting/lines.js';
 import { Waits } from '../../service/waiting/waits.js';
@@ -49,6 +50,8 @@ export class PubSub {
   private readonly lost = new Map<string, number>();
   /** Nodes that have a link to this one. */
   private readonly heardBy = new Map<string, Connection>();
+  /** Links of the client library: each tells who is there. */
+  readonly guests = new Set<() => Connected>();
   private heardCheck: NodeJS.Timeout | undefined;
   /** Clients of this node that wait for what a key will have. */
   readonly waits: Waits;

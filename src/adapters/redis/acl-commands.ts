@@ -24,9 +24,9 @@ function keysOf({ prefixes }: User): string {
   return prefixes.length === 0 ? '~*' : prefixes.map((prefix) => `~${Buffer.from(prefix).toString()}*`).join(' ');
 }
 
-/** Those whose names begin as his keys do. */
 function channelsOf(user: User): string {
-  return keysOf(user).replaceAll('~', '&');
+  const own = user.channels?.map((pattern) => `&${Buffer.from(pattern).toString()}`);
+  return own?.join(' ') ?? keysOf(user).replaceAll('~', '&');
 }
 
 /** As ACL LIST has it, but for the hashes of passwords: they tell nobody anything. */

@@ -1,7 +1,8 @@
 /** Publish and subscribe: all nodes of the cluster are one (adapters/pubsub). */
 import type { Subject } from '../pubsub/channels.js';
+import { mayUseChannel } from '../pubsub/rights.js';
 import { arg, type Command, CommandError, type CommandFlag, NO_KEYS, word } from './command.js';
-import { literalPrefix, matchesGlob } from './glob.js';
+import { matchesGlob } from './glob.js';
 import type { RedisClient } from './redis-client.js';
 import type { Reply } from './replies.js';
 
@@ -10,17 +11,20 @@ const LISTENING: readonly CommandFlag[] = ['pubsub', 'noscript', 'loading', 'sta
 export const CHANNEL_NOT_ALLOWED =
   'NOPERM this user has no permissions to access one of the channels used as arguments';
 
-/** Users that have some of the keys only have the channels whose names begin alike. */
 function requireNames({ visitor }: RedisClient, names: readonly Buffer[], subject: Subject): void {
-  const isAllowed = names.every((name) => visitor.mayUseName(subject === 'pattern' ? literalPrefix(name) : name));
+  const isAllowed = names.every((name) => mayUseChannel(visitor, name, subject));
   if (!isAllowed) throw new CommandError(CHANNEL_NOT_ALLOWED);
 }
 
 const begin =
   (subject: Subject) =>
   (client: RedisClient, names: readonly Buffer[]): Promise<Reply> => {
-    requireNames(client, names, subject);
-    return client.listening.add(subject, names);
+    const add = (): Promise<Reply> => {
+      requireNames(client, names, subject);
+      return client.listening.add(subject, names);
+    };
+    // Clients come back as soon as a node listens again, and do not ask twice.
+    return client.visitor.mustWait ? client.node.service.access.untilKnown().then(add) : add();
   };
 
 const end =
@@ -33,11 +37,12 @@ const publish =
   (isSharded: boolean) =>
   async (client: RedisClient, args: readonly Buffer[]): Promise<Reply> => {
     const [channel, data] = [arg(args, 0), arg(args, 1)];
-    client.visitor.may('write');
-    requireNames(client, [channel], 'channel');
-    const { pubSub } = client.node;
-    const sent = await client.requests.alone(() => {
-      return Promise.resolve({ receivers: pubSub.publish(isSharded, channel, data) });
+    const { pubSub, service } = client.node;
+    const sent = await client.requests.alone(async () => {
+      if (client.visitor.mustWait) await service.access.untilKnown();
+      client.visitor.may('write');
+      requireNames(client, [channel], 'channel');
+      return { receivers: pubSub.publish(isSharded, channel, data) };
     });
     return sent.receivers;
   };
@@ -77,6 +82,7 @@ const ROWS: readonly Row[] = [
   {
     ...{ name: 'subscribe', arity: -2, flags: LISTENING, since: '2.0.0', usage: 'channel [channel ...]' },
     summary: 'Listens to channels: what is published at any node is heard at all of them',
+    goesAlone: true,
     run: begin('channel'),
   },
   {
@@ -87,6 +93,7 @@ const ROWS: readonly Row[] = [
   {
     ...{ name: 'psubscribe', arity: -2, flags: LISTENING, since: '2.0.0', usage: 'pattern [pattern ...]' },
     summary: 'Listens to all channels whose names fit a pattern',
+    goesAlone: true,
     run: begin('pattern'),
   },
   {
@@ -97,6 +104,7 @@ const ROWS: readonly Row[] = [
   {
     ...{ name: 'ssubscribe', arity: -2, flags: LISTENING, since: '7.0.0', usage: 'shardchannel [shardchannel ...]' },
     summary: 'Listens to sharded channels, at whichever node',
+    goesAlone: true,
     run: begin('shard'),
   },
   {

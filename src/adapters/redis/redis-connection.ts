@@ -85,6 +85,8 @@ export class RedisConnection implements Holder {
   private readyBytes = 0;
   /** What was not asked for, for the end of the turn. */
   private pushed: Uint8Array[] = [];
+  /** Of the same that was put behind replies, since the client had last taken everything. */
+  private pushedBehindBytes = 0;
   /** When the client was last found to take what is pushed. */
   private keptUpAtMs = Infinity;
   private isFlushDue = false;
@@ -152,8 +154,17 @@ export class RedisConnection implements Holder {
     this.shared.underWay += waits ? -1 : 1;
     if (!waits) return void this.socket.pause();
     this.shared.onAnswered();
+    this.letPushedPass();
     if (this.isEnding || this.inputEnded) this.endWait();
     else this.socket.resume();
+  }
+
+  /** Nothing was begun behind the command that waits: what stands there was pushed, and does not wait with it. */
+  private letPushedPass(): void {
+    const { places } = this;
+    const at = places.findLastIndex(({ reply }) => reply === undefined);
+    places.push(...places.splice(at, 1));
+    if (places.length > 1) this.goOnLater();
   }
 
   /** Nothing is taken for whoever is not there, or has to ask another node. */
@@ -192,26 +203,33 @@ export class RedisConnection implements Holder {
     const done = places.splice(0, ready);
     for (const { reply } of done) this.readyBytes -= replyBytes(reply);
     if (socket.destroyed || !socket.writable) return done.forEach(({ reply }) => releaseRedisReply(reply ?? null));
+    if (socket.writableLength === 0) this.pushedBehindBytes = 0;
     const { output } = this.shared;
     for (const { reply, protocol } of done) writeReply(output, reply ?? null, protocol);
     this.usualReplyBytes = Math.max(output.flushTo(socket) / ready, this.usualReplyBytes * 0.9);
   }
 
-  /** Behind the replies to what was asked before. */
+  /** Behind the replies to what was asked before, unless that is a wait: it may last for ever. */
   private push(bytes: Uint8Array): void {
-    if (this.places.length > 0) {
-      this.tell({ type: 'written', bytes });
-      this.flushSoon();
-    } else if (this.pushed.push(bytes) === 1) this.goOnLater();
+    const { places, client } = this;
+    if (places.length === (client.wait === undefined ? 0 : 1)) {
+      if (this.pushed.push(bytes) === 1) this.goOnLater();
+      return;
+    }
+    this.tell({ type: 'written', bytes });
+    if (client.wait !== undefined) this.letPushedPass();
+    this.pushedBehindBytes += bytes.length;
+    if (this.pushedBehindBytes > MOST_PUSHED_BYTES) this.cutOff();
+    else this.goOnLater();
   }
 
   /** A client that does not take it in time is cut off, as Redis does. */
   private sendPushed(): void {
     const { pushed, socket } = this;
-    const [first, ...others] = pushed;
+    const [first] = pushed;
     this.pushed = [];
     if (first === undefined || !socket.writable) return;
-    socket.write(others.length === 0 ? first : Buffer.concat(pushed));
+    socket.write(pushed.length === 1 ? first : Buffer.concat(pushed));
     const nowMs = performance.now();
     if (socket.writableLength < MUCH_PUSHED_BYTES) this.keptUpAtMs = nowMs;
     const isSlow = nowMs - this.keptUpAtMs > SLOW_MS;

@@ -5,6 +5,7 @@ import { assert } from '../../base/assert.js';
 import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import { errorFields, type Logger } from '../../base/log.js';
+import type { Connected } from '../../service/activity/connected-clients.js';
 import { AcceptedSockets } from '../accepted-sockets.js';
 import { OPEN_PORT, type PortGuard } from '../security/port-guard.js';
 import { Visitor, type Identity } from '../../service/access.js';
@@ -50,8 +51,11 @@ export class RedisServer {
     this.sockets.watch(this.server);
   }
 
-  get visitors(): readonly Visitor[] {
-    return [...this.clients].map(({ visitor }) => visitor);
+  get connected(): readonly Connected[] {
+    const protocol = this.node.owners === undefined ? 'Redis' : 'Redis Cluster';
+    return [...this.clients].map(({ visitor: { from, user }, isListening }) => {
+      return { from, protocol, user: user?.name ?? '', listening: Number(isListening) };
+    });
   }
 
   /** Resolves with the port. Rejects with PORT_IN_USE or CONFIG_INVALID. */

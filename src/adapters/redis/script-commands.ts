@@ -3,6 +3,7 @@ import { DcacheError } from '../../base/errors.js';
 import type { Ask, KvAnswer } from '../../service/ask.js';
 import type { KeyRequest, Script } from '../../store/requests.js';
 import { KeyNeeded, type ScriptAnswer, type ScriptedTransaction, type ScriptEngine } from '../../store/scripts.js';
+import { mayUseChannel } from '../pubsub/rights.js';
 import { arg, CommandError, crossSlot, int64, NO_KEYS, word, type Command, type CommandFlag } from './command.js';
 import { forEachKey } from './many-keys.js';
 import { failureReply } from './outcomes.js';
@@ -82,17 +83,32 @@ function callOf(client: RedisClient, args: readonly Buffer[], isReadOnly: boolea
 
 /** @param ask if its turn has come already */
 async function run(call: Call, text: Buffer, ask?: Ask): Promise<Reply> {
+  // Its messages have their place as a PUBLISH has: behind all that the connection has asked before, ahead of the rest.
+  if (ask === undefined && mayPublish(text)) return call.client.requests.alone((askNow) => run(call, text, askNow));
   try {
     const { reply, messages } = messagesIn(await execute(call, text, ask));
     const { client } = call;
+    const sent: Promise<number>[] = [];
     for (const { isSharded, channel, data } of messages) {
-      if (!client.visitor.mayUseName(channel)) return errorReply(CHANNEL_NOT_ALLOWED);
-      void client.node.pubSub.publish(isSharded, channel, data);
+      if (!mayUseChannel(client.visitor, channel)) return errorReply(CHANNEL_NOT_ALLOWED);
+      sent.push(client.node.pubSub.publish(isSharded, channel, data));
     }
+    // As after a PUBLISH: what is answered has left, also if this node dies next.
+    if (sent.length > 0) await Promise.all(sent);
     return { type: 'written', bytes: reply };
   } catch (error) {
     return failureReply(error, !call.readsOnly);
   }
+}
+
+/** By the texts that a node keeps: to search a long one takes longer than to run a short one. */
+const PUBLISHING = new WeakMap<Buffer, boolean>();
+
+/** Nodes of older releases cannot read a program that says so, and have nothing to publish with. */
+function mayPublish(text: Buffer): boolean {
+  const found = PUBLISHING.get(text) ?? /publish/i.test(text.toString('latin1'));
+  PUBLISHING.set(text, found);
+  return found;
 }
 
 async function execute(call: Call, text: Buffer, ask?: Ask): Promise<Uint8Array> {
@@ -103,9 +119,13 @@ async function execute(call: Call, text: Buffer, ask?: Ask): Promise<Uint8Array>
     prefixes: client.visitor.user?.prefixes ?? [],
   };
   const { protocol } = client;
-  // Nodes of older releases cannot read a program that says so, and have nothing to publish with.
-  const mayPublish = text.includes('ublish') || text.includes('UBLISH');
-  const program = encodeProgram({ text, args, protocol, mayPublish, ...(service.hasDatabases && { scope }) });
+  const program = encodeProgram({
+    text,
+    args,
+    protocol,
+    mayPublish: mayPublish(text),
+    ...(service.hasDatabases && { scope }),
+  });
   const script: Script = { program, readsOnly };
   const [declared] = keys;
   const key = declared ?? runWithoutKeys(scripts.engine, script);

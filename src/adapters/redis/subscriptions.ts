@@ -3,6 +3,7 @@ import { toLatin1 } from '../../base/bytes.js';
 import type { Visitor } from '../../service/access.js';
 import type { Message, Subject, Subscriber } from '../pubsub/channels.js';
 import type { PubSub } from '../pubsub/pubsub.js';
+import { mayUseChannel } from '../pubsub/rights.js';
 import { type Protocol, type Reply, writtenReply } from './replies.js';
 
 /** Redis' words for each kind. */
@@ -72,9 +73,9 @@ export class Subscriptions implements Subscriber {
   onMessage(message: Message, pattern: Uint8Array | undefined): void {
     const { visitor, push, protocol } = this.parts;
     // Users change while connections stand.
-    if (!visitor.mayUseName(message.channel)) return;
+    if (!mayUseChannel(visitor, message.channel)) return;
     const version = protocol();
-    const name = pattern === undefined ? `${version}` : `${version} ${toLatin1(pattern)}`;
+    const name = pattern === undefined ? version : `${version} ${toLatin1(pattern)}`;
     push(message.inForm(name, () => writtenReply(replyOf(message, pattern), version)));
   }
 

@@ -18,12 +18,19 @@ export function typedPrefixes({ prefixes }: Pick<UserReport, 'prefixes'>): strin
   return prefixes.map(presentLine);
 }
 
+/** As `--channel` takes them; undefined: they go by his keys. */
+export function typedChannels({ channels }: Pick<UserReport, 'channels'>): string[] | undefined {
+  return channels?.map(presentLine);
+}
+
 export function userTable(users: readonly UserReport[]): string {
   const keys = (user: UserReport): string =>
     user.prefixes.length === 0 ? 'all' : `${typedPrefixes(user).join('* ')}*`;
+  const ifAny = (cell: string): string[] => (users.some(({ channels }) => channels !== undefined) ? [cell] : []);
+  const channels = (user: UserReport): string => typedChannels(user)?.join(' ') ?? keys(user);
   return plainTable(
-    ['USER', 'ROLE', 'KEYS', 'SHOWS WHO HE IS BY'],
-    users.map((user) => [user.name, user.role, keys(user), proofOf(user)]),
+    ['USER', 'ROLE', 'KEYS', ...ifAny('CHANNELS'), 'SHOWS WHO HE IS BY'],
+    users.map((user) => [user.name, user.role, keys(user), ...ifAny(channels(user)), proofOf(user)]),
   );
 }
 
@@ -35,7 +42,8 @@ function proofOf({ passwords, needsNoPassword }: UserReport): string {
 
 export function whatHeMay(user: UserReport): string {
   const keys = user.prefixes.length === 0 ? 'all keys' : `keys that begin with ${typedPrefixes(user).join(' or ')}`;
-  return `${user.name} may ${MAY[user.role]} ${keys}`;
+  const channels = typedChannels(user)?.join(' or ');
+  return `${user.name} may ${MAY[user.role]} ${keys}${channels === undefined ? '' : `, and channels like ${channels}`}`;
 }
 
 /** What changes for those who say nothing of themselves; undefined: nothing. */

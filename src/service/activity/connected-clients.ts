@@ -9,6 +9,8 @@ export interface ConnectedClients {
   /** Empty where nobody is asked who he is. */
   readonly user: string;
   readonly connections: number;
+  /** Of these, those that listen to channels. */
+  readonly listening: number;
 }
 
 export type Connected = Omit<ConnectedClients, 'connections'>;
@@ -20,7 +22,14 @@ export function countClients(all: readonly (Connected | ConnectedClients)[]): re
     const { from, protocol, user } = client;
     const name = JSON.stringify([from, protocol, user]);
     const more = 'connections' in client ? client.connections : 1;
-    counts.set(name, { from, protocol, user, connections: more + (counts.get(name)?.connections ?? 0) });
+    const { connections = 0, listening = 0 } = counts.get(name) ?? {};
+    counts.set(name, {
+      from,
+      protocol,
+      user,
+      connections: connections + more,
+      listening: listening + client.listening,
+    });
   }
   return [...counts.values()].sort((a, b) => b.connections - a.connections);
 }

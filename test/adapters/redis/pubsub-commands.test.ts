@@ -1,5 +1,6 @@
 /** What clients of the Redis port are told, byte by byte. */
 import { afterEach, expect, test } from 'vitest';
+import { decodeUsers, encodeUsers } from '../../../src/cluster/user-codec.js';
 import type { User } from '../../../src/cluster/users.js';
 import { Access } from '../../../src/service/access.js';
 import type { KvReply } from '../../../src/store/requests.js';
@@ -122,4 +123,31 @@ test('whoever does not read is cut off, and the others hear everything', async (
     expect(await quick?.reply()).toHaveLength(bulk('message').length + bulk('news').length + bulk(megabyte).length + 4);
   }
   expect(told).toBe(':1\r\n');
+});
+
+test('whoever has patterns has the channels that fit them, and no others', async () => {
+  const channels = ['news.*', 'room-?'].map((text) => Buffer.from(text));
+  const user: User = { name: 'default', role: 'write', prefixes: [], channels, passwords: [], needsNoPassword: true };
+  const access = new Access();
+  access.setUsers(decodeUsers(encodeUsers([user])));
+  const port = await open(access);
+  const client = await port.connect();
+  await client.ask('HELLO', '3');
+  for (const line of ['PUBLISH news.eu x', 'SUBSCRIBE room-1', 'PSUBSCRIBE room-?', 'PSUBSCRIBE news.e*']) {
+    expect(await client.ask(...line.split(' ')), line).toMatch(/^[:>]/);
+  }
+  for (const line of ['PUBLISH bank x', 'SSUBSCRIBE room-10', 'PSUBSCRIBE room-*', 'PSUBSCRIBE news*']) {
+    expect(await client.ask(...line.split(' ')), line).toMatch(/^-NOPERM/);
+  }
+  expect(await client.ask('ACL', 'GETUSER', 'default')).toContain('&news.* &room-?');
+  expect(port.server.connected).toMatchObject([{ listening: 1 }]);
+});
+
+test('at a node that does not know its users yet, whoever subscribes waits until it does', async () => {
+  const access = new Access(undefined, false);
+  const client = await (await open(access)).connect();
+  client.send('PING\r\nSUBSCRIBE news\r\n');
+  await client.reply();
+  access.setUsers([]);
+  expect(await client.reply()).toMatch(/^\*3/);
 });

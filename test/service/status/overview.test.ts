@@ -77,10 +77,13 @@ describe('an overview', () => {
   test('sums up the nodes, and the clients of all', () => {
     const full = { keys: 10, bytes: 60, capBytes: 100, freeBytes: 40 };
     const client = { from: '10.0.0.9', protocol: 'Redis', user: '' };
-    const activity = ALL.map((node, i) => ({ ...node, clients: i < 2 ? [{ ...client, connections: 2 }] : [] }));
+    const activity = ALL.map((node, i) => ({
+      ...node,
+      clients: i < 2 ? [{ ...client, connections: 2, listening: 1 }] : [],
+    }));
     const overview = overviewOf(clusterOf(MAP, { 1: full, 2: full }), activity, NOW_MS);
     expect(overview.total).toEqual({ keys: 20, bytes: 120, capBytes: 200, freeBytes: 80 });
-    expect(overview.clients).toEqual([{ ...client, connections: 4, nodes: ['n1', 'n2'] }]);
+    expect(overview.clients).toEqual([{ ...client, connections: 4, listening: 2, nodes: ['n1', 'n2'] }]);
     expect(overviewOf(clusterOf(undefined, { 1: full, 2: full }), activity, NOW_MS).total.keys).toBe(10);
   });
 

@@ -1,7 +1,7 @@
 import { listUsers } from '../../../adapters/grpc/cluster-client.js';
 import { askCluster } from '../../ask-cluster.js';
 import { BaseCommand, connectionFlags } from '../../base-command.js';
-import { NO_USERS_YET, typedPrefixes, userTable } from '../../users/user-words.js';
+import { NO_USERS_YET, typedChannels, typedPrefixes, userTable } from '../../users/user-words.js';
 
 export default class UserList extends BaseCommand {
   static override summary = 'Show the users, and what each may do';
@@ -12,6 +12,6 @@ export default class UserList extends BaseCommand {
     const { flags } = await this.parse(UserList);
     const users = await askCluster(flags, listUsers);
     this.advise(users.length === 0 ? NO_USERS_YET : userTable(users));
-    return { users: users.map((user) => ({ ...user, prefixes: typedPrefixes(user) })) };
+    return { users: users.map((user) => ({ ...user, prefixes: typedPrefixes(user), channels: typedChannels(user) })) };
   }
 }

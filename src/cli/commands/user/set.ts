@@ -3,12 +3,12 @@ import { listUsers, setUser } from '../../../adapters/grpc/cluster-client.js';
 import { typedKey } from '../../../base/bytes.js';
 import { DcacheError } from '../../../base/errors.js';
 import { ROLES } from '../../../cluster/users.js';
-import type { UserSetting } from '../../../service/cluster-admin.js';
+import type { UserReport, UserSetting } from '../../../service/cluster-admin.js';
 import { askCluster } from '../../ask-cluster.js';
 import { BaseCommand, connectionFlags } from '../../base-command.js';
 import { foresee } from '../../users/foresee.js';
 import { passwordOfFile, typedPassword } from '../../users/new-password.js';
-import { forTheNameless, typedPrefixes, whatHeMay } from '../../users/user-words.js';
+import { forTheNameless, typedChannels, typedPrefixes, whatHeMay } from '../../users/user-words.js';
 
 export default class UserSet extends BaseCommand {
   static override summary = 'Add a user, or change one';
@@ -35,6 +35,14 @@ export default class UserSet extends BaseCommand {
       exclusive: ['all-keys'],
     }),
     'all-keys': Flags.boolean({ description: 'all keys again, after --prefix' }),
+    channel: Flags.string({
+      description: 'only channels that fit this pattern, like news.*; can be given several times',
+      helpValue: 'PATTERN',
+      multiple: true,
+      multipleNonGreedy: true,
+      exclusive: ['channels-as-keys'],
+    }),
+    'channels-as-keys': Flags.boolean({ description: 'the channels that begin as his keys do again, after --channel' }),
     'new-password-file': Flags.file({
       description: 'take the new password from this file; -: from stdin',
       helpValue: 'FILE',
@@ -56,11 +64,12 @@ export default class UserSet extends BaseCommand {
       throw new DcacheError('INVALID_ARGUMENT', '--add-password and --no-password exclude each other');
     }
     const prefixes = flags['all-keys'] ? [] : flags.prefix?.map((prefix) => Buffer.from(typedKey(prefix)));
-    const setting = { name, ...(role && { role }), ...(prefixes && { prefixes }) };
+    const channels = flags['channels-as-keys'] ? [] : flags.channel?.map((pattern) => Buffer.from(typedKey(pattern)));
+    const setting = { name, ...(role && { role }), ...(prefixes && { prefixes }), ...(channels && { channels }) };
 
     const before = await askCluster(flags, listUsers);
     const isNew = !before.some((user) => user.name === name);
-    const changesOther = role !== undefined || prefixes !== undefined;
+    const changesOther = (role ?? prefixes ?? channels) !== undefined;
     const asks = flags['new-password-file'] !== undefined || flags['add-password'] || isNew || !changesOther;
     const type = flags['no-password'] ? 'none' : asks ? (flags['add-password'] ? 'add' : 'replace') : undefined;
     const after = foresee(before, setting, type);
@@ -71,9 +80,14 @@ export default class UserSet extends BaseCommand {
     await askCluster(flags, (address, timeoutMs, dialer) =>
       setUser(address, { ...setting, ...password }, timeoutMs, dialer),
     );
+    if (flags.channel !== undefined) requireChannels(name, await askCluster(flags, listUsers));
     const user = after.find((one) => one.name === name);
     if (user !== undefined) this.advise(whatHeMay(user));
-    return { user: name, added: isNew, ...(user && { role: user.role, prefixes: typedPrefixes(user) }) };
+    return {
+      user: name,
+      added: isNew,
+      ...(user && { role: user.role, prefixes: typedPrefixes(user), channels: typedChannels(user) }),
+    };
   }
 
   private async password(
@@ -86,4 +100,13 @@ export default class UserSet extends BaseCommand {
     const text = file === undefined ? await typedPassword(name) : await passwordOfFile(file);
     return { password: { type, text } };
   }
+}
+
+/** A node of an earlier release passes over what it does not know, and says that all is done. */
+function requireChannels(name: string, users: readonly UserReport[]): void {
+  if (users.find((user) => user.name === name)?.channels !== undefined) return;
+  throw new DcacheError(
+    'INVALID_ARGUMENT',
+    `${name} is set without his channels: they need release 0.3.0 on all nodes`,
+  );
 }

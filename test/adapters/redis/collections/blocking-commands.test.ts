@@ -208,3 +208,12 @@ test('a pop of which nobody knows what it has taken ends its connection', async 
   meddle = () => Promise.reject(new DcacheError('OUTCOME_UNKNOWN', 'the link broke'));
   await expect(worker.ask('BLPOP', 'jobs', '0')).rejects.toThrow('the connection ended');
 });
+
+test('whoever waits hears what is published meanwhile', async () => {
+  await worker.ask('HELLO', '3');
+  await worker.ask('SUBSCRIBE', 'news');
+  worker.send('BLPOP jobs 0\r\n');
+  await untilWaiting(1);
+  await other.ask('PUBLISH', 'news', 'hello');
+  expect(await worker.reply()).toContain('hello');
+});

@@ -188,6 +188,8 @@ export interface ConnectedClients {
   /** Empty where nobody is asked who he is. */
   user: string;
   connections: number;
+  /** Of these, those that listen to channels. */
+  listening: number;
 }
 
 export interface ClusterEvent {
@@ -372,11 +374,17 @@ export interface SetUserRequest {
     /** The user has none: only a certificate shows who he is. Whoever names no user is the user `default` then. */
     { $case: "noPassword"; value: NoPassword }
     | undefined;
+  channels?: UserChannels | undefined;
 }
 
 /** The keys that a user may read and write: those with one of these prefixes; without any, all. */
 export interface UserKeys {
   prefixes: Uint8Array[];
+}
+
+/** The channels that a user may listen to and publish on; without any, those whose names begin as his keys do. */
+export interface UserChannels {
+  patterns: Uint8Array[];
 }
 
 export interface NoPassword {
@@ -409,6 +417,8 @@ export interface UserStatus {
   passwords: number;
   /** Whoever names no user is this one. */
   needsNoPassword: boolean;
+  /** As UserChannels has them. */
+  channels: Uint8Array[];
 }
 
 function createBaseFindScriptRequest(): FindScriptRequest {
@@ -1879,7 +1889,7 @@ export const NodeActivityResponse: MessageFns<NodeActivityResponse> = {
 };
 
 function createBaseConnectedClients(): ConnectedClients {
-  return { from: "", protocol: "", user: "", connections: 0 };
+  return { from: "", protocol: "", user: "", connections: 0, listening: 0 };
 }
 
 export const ConnectedClients: MessageFns<ConnectedClients> = {
@@ -1895,6 +1905,9 @@ export const ConnectedClients: MessageFns<ConnectedClients> = {
     }
     if (message.connections !== 0) {
       writer.uint32(32).uint32(message.connections);
+    }
+    if (message.listening !== 0) {
+      writer.uint32(40).uint32(message.listening);
     }
     return writer;
   },
@@ -1942,6 +1955,14 @@ export const ConnectedClients: MessageFns<ConnectedClients> = {
             }
 
             message.connections = reader.uint32();
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.listening = reader.uint32();
             continue;
           }
         }
@@ -3483,7 +3504,7 @@ export const ScrubResponse: MessageFns<ScrubResponse> = {
 };
 
 function createBaseSetUserRequest(): SetUserRequest {
-  return { name: "", role: undefined, keys: undefined, password: undefined };
+  return { name: "", role: undefined, keys: undefined, password: undefined, channels: undefined };
 }
 
 export const SetUserRequest: MessageFns<SetUserRequest> = {
@@ -3507,6 +3528,9 @@ export const SetUserRequest: MessageFns<SetUserRequest> = {
       case "noPassword":
         NoPassword.encode(message.password.value, writer.uint32(50).fork()).join();
         break;
+    }
+    if (message.channels !== undefined) {
+      UserChannels.encode(message.channels, writer.uint32(58).fork()).join();
     }
     return writer;
   },
@@ -3572,6 +3596,14 @@ export const SetUserRequest: MessageFns<SetUserRequest> = {
             message.password = { $case: "noPassword", value: NoPassword.decode(reader, reader.uint32()) };
             continue;
           }
+          case 7: {
+            if (tag !== 58) {
+              break;
+            }
+
+            message.channels = UserChannels.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -3616,6 +3648,52 @@ export const UserKeys: MessageFns<UserKeys> = {
             }
 
             message.prefixes.push(reader.bytes());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseUserChannels(): UserChannels {
+  return { patterns: [] };
+}
+
+export const UserChannels: MessageFns<UserChannels> = {
+  encode(message: UserChannels, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.patterns) {
+      writer.uint32(10).bytes(v!);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): UserChannels {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseUserChannels();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.patterns.push(reader.bytes());
             continue;
           }
         }
@@ -3864,7 +3942,7 @@ export const ListUsersResponse: MessageFns<ListUsersResponse> = {
 };
 
 function createBaseUserStatus(): UserStatus {
-  return { name: "", role: "", prefixes: [], passwords: 0, needsNoPassword: false };
+  return { name: "", role: "", prefixes: [], passwords: 0, needsNoPassword: false, channels: [] };
 }
 
 export const UserStatus: MessageFns<UserStatus> = {
@@ -3883,6 +3961,9 @@ export const UserStatus: MessageFns<UserStatus> = {
     }
     if (message.needsNoPassword !== false) {
       writer.uint32(40).bool(message.needsNoPassword);
+    }
+    for (const v of message.channels) {
+      writer.uint32(50).bytes(v!);
     }
     return writer;
   },
@@ -3938,6 +4019,14 @@ export const UserStatus: MessageFns<UserStatus> = {
             }
 
             message.needsNoPassword = reader.bool();
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.channels.push(reader.bytes());
             continue;
           }
         }
