@@ -20,6 +20,8 @@ of all requests is judged by the checker of linearizability.
   --nodes N           raft: 3, ecc: 5 by default; at least 3
   --k K, --m M        the code of ecc mode, by the number of nodes by default: RS(3,2) for 5, RS(2,1) for 3
   --protocol HOW      by which clients work: grpc, the default; redis; or redis-cluster, which asks the node that leads a key
+  --channels          a publisher and a subscriber at each node as well: messages come in order, once, behind their writes, and
+                      all of them unless the way between their two nodes is disturbed
   --seed S            1 by default
   --round R           begins with round R, 1 by default: what was drawn for it is drawn again, though the cluster is a new one
   --minutes M         how long, 1 by default; fractions too
@@ -34,6 +36,12 @@ of all requests is judged by the checker of linearizability.
   --judge FILE        judges a history that was saved, and does nothing else
   --help
 
+npm run nemesis -- --programs [--only bullmq,celery] [--jobs N] [--sentinel] [--output FOLDER]
+
+Has each job queue that is installed add and work N jobs (50000) on three nodes of raft mode, while the leader is killed every 20 s, and once
+all nodes are. Each acknowledged job has to be worked, and no worker may stop. BullMQ is found by NODE_PATH, Celery by python3 or PYTHON.
+With --sentinel the same is done to redis-server with a replica and Sentinel.
+
 Exit codes:
   0  passed
   1  a promise was broken: a history is not linearizable, an acknowledged value is gone
@@ -45,6 +53,7 @@ Exit codes:
 export interface RunArguments {
   readonly shape: ClusterShape;
   readonly protocol: Protocol;
+  readonly hasChannels?: boolean;
   readonly seed: number;
   readonly firstRound: number;
   readonly lengthMs: number;
@@ -56,7 +65,17 @@ export interface RunArguments {
   readonly trace: boolean;
 }
 
+const PROGRAMS = ['bullmq', 'celery'] as const;
+
+export interface SoakArguments {
+  readonly programs: readonly (typeof PROGRAMS)[number][];
+  readonly servers: 'dcache' | 'sentinel';
+  readonly jobs: number;
+  readonly output: string | undefined;
+}
+
 export type Arguments =
+  | { readonly type: 'soak'; readonly soak: SoakArguments }
   | { readonly type: 'run'; readonly run: RunArguments }
   | { readonly type: 'judge'; readonly file: string }
   | { readonly type: 'help' };
@@ -64,11 +83,36 @@ export type Arguments =
 /** What was asked for, or why that cannot be. */
 export function parseArguments(args: readonly string[]): Arguments | string {
   try {
-    return parse(args);
+    return args.includes('--programs') ? parseSoak(args) : parse(args);
   } catch (error) {
     if (!(error instanceof TypeError) && !(error instanceof DcacheError)) throw error;
     return error.message;
   }
+}
+
+function parseSoak(args: readonly string[]): Arguments | string {
+  const { values } = parseArgs({
+    args: [...args],
+    options: {
+      programs: { type: 'boolean' },
+      only: { type: 'string', default: PROGRAMS.join(',') },
+      jobs: { type: 'string', default: '50000' },
+      sentinel: { type: 'boolean', default: false },
+      output: { type: 'string' },
+      help: { type: 'boolean', default: false },
+    },
+  });
+  if (values.help) return { type: 'help' };
+  const names = values.only.split(',');
+  const programs = PROGRAMS.filter((name) => names.includes(name));
+  if (programs.length < names.length)
+    return `--only takes ${PROGRAMS.join(', ')} with --programs, not "${values.only}"`;
+  const jobs = Number(values.jobs);
+  if (!Number.isSafeInteger(jobs) || jobs < 1) return `--jobs is a whole number from 1, not "${values.jobs}"`;
+  return {
+    type: 'soak',
+    soak: { programs, jobs, servers: values.sentinel ? 'sentinel' : 'dcache', output: values.output },
+  };
 }
 
 function parse(args: readonly string[]): Arguments | string {
@@ -80,6 +124,7 @@ function parse(args: readonly string[]): Arguments | string {
       k: { type: 'string' },
       m: { type: 'string' },
       protocol: { type: 'string', default: 'grpc' },
+      channels: { type: 'boolean', default: false },
       seed: { type: 'string', default: '1' },
       round: { type: 'string', default: '1' },
       minutes: { type: 'string', default: '1' },
@@ -117,7 +162,7 @@ function parse(args: readonly string[]): Arguments | string {
   if (typeof kinds === 'string') return kinds;
   const shape = shapeOf(mode, values);
   if (toleratedFailures(shape) < 1) return 'the cluster tolerates no failure; --nodes is at least 3';
-  const plan = { shape, protocol, seed, firstRound, lengthMs, wholeBoundMs };
+  const plan = { shape, protocol, hasChannels: values.channels, seed, firstRound, lengthMs, wholeBoundMs };
   return { type: 'run', run: { ...plan, kinds, network, output, trace } };
 }
 

@@ -2,6 +2,7 @@
 import { join } from 'node:path';
 import { runChecker } from '../checker/cli.js';
 import { EXIT_CODES, HELP, parseArguments, type RunArguments } from './arguments.js';
+import { soak } from './programs/soak.js';
 import { describeFailure, describeReport } from './report.js';
 import { runNemesis } from './run.js';
 
@@ -23,6 +24,8 @@ export async function nemesis(args: readonly string[], out: (line: string) => vo
       const exitCode = runChecker([parsed.file], { out, error: out });
       return exitCode === CHECKER_UNDECIDED ? EXIT_CODES.undecided : exitCode;
     }
+    case 'soak':
+      return soak(parsed.soak, out);
     case 'run':
       return run(parsed.run, out);
   }

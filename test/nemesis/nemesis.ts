@@ -12,6 +12,7 @@ import { isBack } from '../../src/cluster/redundancy.js';
 import { Budget, type Charge } from './budget.js';
 import { describeFault, drawFault, type Fault, type FaultKind } from './faults.js';
 import { begin, directionsOf, end, type LinkFault } from './link-faults.js';
+import type { Disturbance } from './messages.js';
 import { Finding } from './verdict.js';
 
 const DCACHE = fileURLToPath(new URL('../../bin/dcache', import.meta.url));
@@ -46,6 +47,8 @@ export interface Strikes {
 export class Nemesis {
   /** Faults that were done. */
   readonly counts = new Map<FaultKind, number>();
+  /** Faults that may cost messages between nodes that live. That a node ends is none: its clients know. */
+  readonly disturbances: Disturbance[] = [];
   private readonly parts: NemesisParts;
   private readonly budget: Budget;
   private readonly nodes: readonly string[];
@@ -147,9 +150,13 @@ export class Nemesis {
     this.struck++;
     this.counts.set(fault.kind, (this.counts.get(fault.kind) ?? 0) + 1);
     this.parts.tell(describeFault(fault));
+    const nodes = 'link' in fault ? fault.link : 'node' in fault ? [fault.node] : [];
+    const disturbance = { nodes, fromMs: performance.now(), untilMs: Infinity };
+    if (nodes.length > 0 && fault.kind !== 'kill' && fault.kind !== 'stop') this.disturbances.push(disturbance);
     try {
       await this.doAndMend(fault, prng);
     } finally {
+      disturbance.untilMs = performance.now();
       this.underWay--;
       for (const claim of claims) this.busy.delete(claim);
       for (const charge of charges) this.budget.mended(charge, performance.now());

@@ -2,7 +2,7 @@
  * One round of a run: clients work while the nemesis strikes, then everything is mended, the cluster has to become whole within a bound,
  * another client reads every key, and the history is judged.
  */
-import { openSync, writeSync, closeSync } from 'node:fs';
+import { openSync, writeFileSync, writeSync, closeSync } from 'node:fs';
 import { Prng } from '../../src/base/prng.js';
 import type { SpawnedCluster } from '../../src/bench/cluster/spawned-cluster.js';
 import { DcacheError } from '../../src/base/errors.js';
@@ -13,9 +13,11 @@ import type { KvInput, KvResult } from '../checker/kv-model.js';
 import { HistoryRecorder } from '../checker/recorder.js';
 import type { Operation } from '../checker/operation.js';
 import { LibraryAsker, request } from '../support/recorded-requests.js';
+import { ChannelClients } from './channel-clients.js';
 import type { FaultKind } from './faults.js';
 import { judge } from './judge.js';
 import { inLanes, type KeptValues } from './kept-values.js';
+import { judgeMessages, type MessageCounts } from './messages.js';
 import type { Nemesis } from './nemesis.js';
 import { accessTo, type Protocol } from './protocols.js';
 import { Finding } from './verdict.js';
@@ -40,6 +42,8 @@ export interface RoundPlan {
 export interface RoundParts {
   readonly cluster: SpawnedCluster;
   readonly protocol: Protocol;
+  /** Whether there are publishers and subscribers too. */
+  readonly hasChannels: boolean;
   readonly nemesis: Nemesis;
   readonly kept: KeptValues;
   /** Within which the cluster has to be whole once nothing disturbs it any more. */
@@ -51,6 +55,7 @@ export interface RoundReport {
   readonly done: number;
   readonly notDone: number;
   readonly unknown: number;
+  readonly messages: MessageCounts;
   readonly undecidedKeys: number;
   readonly wholeAfterMs: number;
   readonly longestStallMs: number;
@@ -85,6 +90,8 @@ export async function playRound(plan: RoundPlan, parts: RoundParts): Promise<Rou
   const clients = Array.from({ length: CLIENTS }, (_, i) => access.connect(rotated(access.endpoints, i)));
   // Another one, that knows nothing of what the others have seen.
   const reader = connect(rotated(cluster.endpoints, plan.number), losses);
+  const ports = cluster.nodeIds.map((node, i) => [node, cluster.redisEndpoints[i] ?? ''] as const);
+  const channels = new ChannelClients(new Map(parts.hasChannels ? ports : []), `r${plan.number} news `);
   try {
     const prng = new Prng(plan.seed);
     const parameters = drawWorkload(prng);
@@ -95,6 +102,7 @@ export async function playRound(plan: RoundPlan, parts: RoundParts): Promise<Rou
       (error: unknown) => ({ error }),
     );
     const ended = await workload.stop();
+    await channels.stop();
     if (outcome !== undefined) throw outcome.error;
     const mendedAtMs = performance.now();
     await untilWhole(parts);
@@ -105,6 +113,7 @@ export async function playRound(plan: RoundPlan, parts: RoundParts): Promise<Rou
     await kept.check(reader, SAMPLE);
     const operations = recorder.operations();
     const { undecided } = judge(operations);
+    const messages = judgeChannels(channels, parts.nemesis, `${plan.historyFile}.messages.json`);
     if (losses.length > 0) throw new Finding('violation', `a client was told of a loss: ${losses[0]}`);
     keepWhatIsSettled(operations, kept);
     await kept.forgetOldest(reader);
@@ -114,6 +123,7 @@ export async function playRound(plan: RoundPlan, parts: RoundParts): Promise<Rou
       done: count('done'),
       notDone: count('not-done'),
       unknown: count('unknown'),
+      messages,
       undecidedKeys: undecided,
       wholeAfterMs,
       longestStallMs: workload.longestStallMs,
@@ -123,6 +133,19 @@ export async function playRound(plan: RoundPlan, parts: RoundParts): Promise<Rou
     closeSync(file);
     await Promise.all([...clients, reader].map((client) => client.close()));
   }
+}
+
+/** Throws a Finding. @param file where a history is left that breaks a rule */
+function judgeChannels(
+  { published, subscriptions }: ChannelClients,
+  { disturbances }: Nemesis,
+  file: string,
+): MessageCounts {
+  const history = { published, subscriptions, disturbances };
+  const verdict = judgeMessages(history);
+  if (typeof verdict !== 'string') return verdict;
+  writeFileSync(file, JSON.stringify(history));
+  throw new Finding('violation', `${verdict}; see ${file}`);
 }
 
 /** Rejects with a Finding when nobody is answered for too long. */

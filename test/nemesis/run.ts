@@ -71,7 +71,7 @@ class Run {
 
   async play(): Promise<void> {
     const { args, folder, kept, tell } = this;
-    const { shape, protocol, seed, firstRound, kinds, lengthMs, wholeBoundMs } = args;
+    const { shape, protocol, hasChannels = false, seed, firstRound, kinds, lengthMs, wholeBoundMs } = args;
     const network = args.network === 'proxies' ? new LinkProxies() : new NamespaceNetwork(folder);
     const cluster = await SpawnedCluster.start(shape, {
       network,
@@ -88,7 +88,7 @@ class Run {
       this.historyFile = join(folder, `history-${number}.jsonl`);
       const plan = drawRound(seed, number, kinds, untilMs - performance.now(), this.historyFile);
       tell(`round ${number}: ${Math.round(plan.faultMs)} ms of ${plan.kinds.join(', ')}`);
-      const report = await playRound(plan, { cluster, protocol, nemesis, kept, wholeBoundMs, tell });
+      const report = await playRound(plan, { cluster, protocol, hasChannels, nemesis, kept, wholeBoundMs, tell });
       this.rounds.push(report);
       this.out(describeRound(number, report));
     }

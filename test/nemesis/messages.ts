@@ -1,0 +1,95 @@
+/** What publishers and subscribers have seen in a round, and the rules that it is held against. Pure. Times are of one clock. */
+
+export interface Published {
+  /** One connection. */
+  readonly publisher: string;
+  /** Ascending for each publisher. */
+  readonly number: number;
+  readonly node: string;
+  readonly sentAtMs: number;
+  /** Undefined: it was refused, or never answered. */
+  answeredAtMs?: number;
+  /** What PUBLISH has answered; scripts do not know it. */
+  receivers?: number;
+  /** The write before it was acknowledged: it has set the publisher's key to `number`. */
+  isWritten?: boolean;
+}
+
+export interface Heard {
+  readonly publisher: string;
+  readonly number: number;
+  /** What the publisher's key was read as afterwards, if it was. */
+  read?: number;
+}
+
+/** One connection, from when it was told that it listens. */
+export interface Subscription {
+  readonly node: string;
+  readonly fromMs: number;
+  /** When it last sent a PING that was answered: what its node had got before has arrived. */
+  untilMs: number;
+  readonly heard: Heard[];
+}
+
+/** Between those two nodes messages may be lost, or between that one and all others. */
+export interface Disturbance {
+  readonly nodes: readonly string[];
+  readonly fromMs: number;
+  untilMs: number;
+}
+
+export interface MessageHistory {
+  readonly published: readonly Published[];
+  readonly subscriptions: readonly Subscription[];
+  readonly disturbances: readonly Disturbance[];
+}
+
+export interface MessageCounts {
+  readonly heard: number;
+  /** Of these, those that were not allowed to be missed. */
+  readonly owed: number;
+}
+
+/** After a fault is over, until links stand again. */
+const AFTERMATH_MS = 5_000;
+
+const nameOf = ({ publisher, number }: Heard): string => `message ${number} of ${publisher}`;
+
+/** The first rule that is broken, in words; else what was looked at. */
+export function judgeMessages({ published, subscriptions, disturbances }: MessageHistory): string | MessageCounts {
+  const byName = new Map(published.map((message) => [nameOf(message), message]));
+  const owedTo = new Map<Published, number>();
+  const counts = { heard: 0, owed: 0 };
+  for (const subscription of subscriptions) {
+    const where = `at ${subscription.node}`;
+    const last = new Map<string, number>();
+    for (const heard of subscription.heard) {
+      const { publisher, number, read = Infinity } = heard;
+      const message = byName.get(nameOf(heard));
+      if (message === undefined) return `${nameOf(heard)} was heard ${where}, and never published`;
+      if (number <= (last.get(publisher) ?? -1)) return `${nameOf(heard)} was heard ${where} twice, or too late`;
+      if (message.isWritten === true && read < number) return `${nameOf(heard)} came ${where} before its write`;
+      last.set(publisher, number);
+    }
+    const names = new Set(subscription.heard.map(nameOf));
+    const owed = published.filter((message) => isOwed(message, subscription, disturbances));
+    const missed = owed.find((message) => !names.has(nameOf(message)));
+    if (missed !== undefined) return `${nameOf(missed)}, of ${missed.node}, was missed ${where}`;
+    for (const message of owed) owedTo.set(message, (owedTo.get(message) ?? 0) + 1);
+    counts.heard += names.size;
+    counts.owed += owed.length;
+  }
+  for (const [message, count] of owedTo) {
+    if ((message.receivers ?? count) < count) return `${nameOf(message)} has reached more than PUBLISH has counted`;
+  }
+  return counts;
+}
+
+function isOwed(message: Published, { node, fromMs, untilMs }: Subscription, all: readonly Disturbance[]): boolean {
+  const { sentAtMs, answeredAtMs = Infinity } = message;
+  if (sentAtMs < fromMs || answeredAtMs > untilMs) return false;
+  const isBetween = ({ nodes }: Disturbance): boolean => nodes.every((one) => one === node || one === message.node);
+  const isMeanwhile = (one: Disturbance): boolean =>
+    one.fromMs <= answeredAtMs && sentAtMs <= one.untilMs + AFTERMATH_MS;
+  return message.node === node || !all.some((one) => isBetween(one) && isMeanwhile(one));
+}

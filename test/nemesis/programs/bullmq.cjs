@@ -1,0 +1,39 @@
+/** BullMQ in the soak; soak.ts says how it is called. */
+const { appendFileSync } = require('node:fs');
+const { setTimeout: pause } = require('node:timers/promises');
+const { Queue, Worker } = require('bullmq');
+
+const [role, port, file, jobs, perSecond] = process.argv.slice(2);
+const connection = { host: '127.0.0.1', port: Number(port) };
+const LANES = 10;
+
+const note = (number) => appendFileSync(file, `${number}\n`);
+const complain = (error) => console.error(new Date().toISOString(), error.message);
+
+async function add() {
+  const queue = new Queue('soak', { connection }).on('error', complain);
+  const startMs = performance.now();
+  let next = 0;
+  const lane = async () => {
+    for (let number = next++; number < Number(jobs); number = next++) {
+      await pause(Math.max(0, startMs + (1000 * number) / Number(perSecond) - performance.now()));
+      await queue.add('job', { number }, { removeOnComplete: true }).then(() => note(number), complain);
+    }
+  };
+  await Promise.all(Array.from({ length: LANES }, lane));
+  await queue.close();
+}
+
+/** A job whose way to the worker broke is handed out again when its lock is over: sooner here than by default. */
+function work() {
+  const options = { connection, concurrency: 25, lockDuration: 10_000, stalledInterval: 5_000, maxStalledCount: 10 };
+  new Worker('soak', async ({ data }) => note(data.number), options).on('error', complain);
+}
+
+async function left() {
+  const queue = new Queue('soak', { connection });
+  for (const { data } of await queue.getJobs(['wait', 'active', 'delayed'])) note(data.number);
+  await queue.close();
+}
+
+({ add, work, left, check: () => undefined })[role]();

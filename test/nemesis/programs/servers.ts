@@ -1,0 +1,111 @@
+/** What the programs of the soak keep their jobs in: dcache in raft mode, or Redis with a replica and Sentinel. Both behind one address. */
+import { once } from 'node:events';
+import { mkdirSync, writeFileSync } from 'node:fs';
+import { connect, createServer, type Server, type Socket } from 'node:net';
+import { join } from 'node:path';
+import { freePorts } from '../../../src/bench/cluster/free-ports.js';
+import { NodeProcess } from '../../../src/bench/cluster/node-process.js';
+import { resolveShape } from '../../../src/bench/cluster/shape.js';
+import { SpawnedCluster } from '../../../src/bench/cluster/spawned-cluster.js';
+import { makeTemporaryFolder, removeTemporaryFolder } from '../../../src/bench/cluster/temporary-folder.js';
+import { RedisSocket } from '../../support/redis-socket.js';
+import { until } from '../../support/until.js';
+
+export interface Servers {
+  /** Of the processes that hold data. */
+  readonly names: readonly string[];
+  /** The one that decides writes, as soon as one does. */
+  leader(): Promise<string>;
+  /** Where the next connection goes. */
+  nextPort(): Promise<number>;
+  processOf(name: string): NodeProcess;
+  start(name: string): void;
+  stop(): Promise<void>;
+}
+
+export async function startDcache(logFolder: string): Promise<Servers> {
+  const cluster = await SpawnedCluster.start(resolveShape({ mode: 'raft' }), { logFolder, logLevel: 'info' });
+  const ports = cluster.redisEndpoints.map((address) => Number(address.split(':')[1]));
+  let connections = 0;
+  return {
+    names: cluster.nodeIds,
+    leader: () =>
+      until('a node leads', async () => (await cluster.report())?.nodes.find(({ role }) => role === 'leader')?.nodeId),
+    nextPort: () => Promise.resolve(ports[connections++ % ports.length] ?? 0),
+    processOf: (name) => cluster.processOf(name),
+    start: (name) => cluster.startNode(name),
+    stop: () => cluster.stop(),
+  };
+}
+
+/** Processes are named by their ports. The three Sentinels are never killed. */
+export async function startSentinel(logFolder: string): Promise<Servers> {
+  const folder = makeTemporaryFolder('sentinel');
+  const [primary = '', replica = '', ...sentinels] = (await freePorts(5)).map(String);
+  const processes = new Map<string, NodeProcess>();
+  const start = (port: string): void => {
+    const command = ['redis-server', join(folder, port, 'conf'), ...(sentinels.includes(port) ? ['--sentinel'] : [])];
+    processes.set(port, new NodeProcess(port, command, join(logFolder, `redis-${port}.log`)));
+  };
+  const found = async (port: string, lines: readonly string[], isReady: string): Promise<void> => {
+    const own = join(folder, port);
+    mkdirSync(own);
+    writeFileSync(join(own, 'conf'), ['bind 127.0.0.1', `port ${port}`, `dir "${own}"`, ...lines, ''].join('\n'));
+    start(port);
+    await until(`Redis at ${port} says ${isReady}`, async () =>
+      (await ask(port, 'INFO').catch(String)).includes(isReady),
+    );
+  };
+  const durable = ['appendonly yes', 'repl-diskless-sync-delay 0'];
+  await found(primary, durable, 'role:master');
+  await found(replica, [...durable, `replicaof 127.0.0.1 ${primary}`], 'master_link_status:up');
+  const rules = [
+    `monitor jobs 127.0.0.1 ${primary} 2`,
+    'down-after-milliseconds jobs 1000',
+    'failover-timeout jobs 5000',
+  ];
+  const lines = rules.map((rule) => `sentinel ${rule}`);
+  await Promise.all(sentinels.map((port) => found(port, lines, 'slaves=1,sentinels=3')));
+  const leader = async (): Promise<string> =>
+    (await ask(sentinels[0] ?? '', 'SENTINEL', 'get-master-addr-by-name', 'jobs')).split('\r\n').at(-2) ?? '';
+  return {
+    ...{ names: [primary, replica], leader, start },
+    nextPort: async () => Number(await leader()),
+    processOf: (name) => {
+      const known = processes.get(name);
+      if (known === undefined) throw new Error(`no Redis was started at ${name}`);
+      return known;
+    },
+    stop: async () => {
+      await Promise.all([...processes.values()].map((one) => one.kill()));
+      removeTemporaryFolder(folder);
+    },
+  };
+}
+
+async function ask(port: string, ...words: string[]): Promise<string> {
+  const socket = await RedisSocket.open(`127.0.0.1:${port}`);
+  return socket.ask(...words).finally(() => socket.close());
+}
+
+/** A load balancer: a connection goes to the first server that takes it, and ends with that one. */
+export async function balance(servers: Servers, port: number): Promise<Server> {
+  const pass = async (client: Socket, triesLeft: number): Promise<void> => {
+    const server = connect({ host: '127.0.0.1', port: await servers.nextPort(), noDelay: true });
+    try {
+      await once(server, 'connect');
+    } catch (error) {
+      if (triesLeft === 0) throw error;
+      return pass(client, triesLeft - 1);
+    }
+    server.on('error', () => client.destroy());
+    client.on('close', () => server.destroy());
+    client.pipe(server).pipe(client);
+  };
+  const balancer = createServer({ noDelay: true }, (client) => {
+    client.on('error', () => client.destroy());
+    pass(client, servers.names.length).catch(() => client.destroy());
+  });
+  await once(balancer.listen(port, '127.0.0.1'), 'listening');
+  return balancer;
+}

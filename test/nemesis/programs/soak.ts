@@ -1,0 +1,152 @@
+/**
+ * `npm run nemesis -- --programs`: a job queue adds and works jobs while the server that leads is killed again and again, and once all are.
+ * No worker is started twice.
+ *
+ * A program is called as `ROLE PORT FILE JOBS PER-SECOND`, and appends numbers of jobs to FILE: `add` those that were acknowledged, `work`
+ * those that it has done, `left` those that the servers still have. `check` ends well if its library is installed.
+ */
+import { spawnSync } from 'node:child_process';
+import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { setTimeout as pause } from 'node:timers/promises';
+import { freePorts } from '../../../src/bench/cluster/free-ports.js';
+import { NodeProcess } from '../../../src/bench/cluster/node-process.js';
+import { EXIT_CODES, type SoakArguments } from '../arguments.js';
+import { Finding, verdictOf } from '../verdict.js';
+import { balance, type Servers, startDcache, startSentinel } from './servers.js';
+import { type Tally, tally, verdictOn } from './tally.js';
+
+const HERE = join('test', 'nemesis', 'programs');
+const COMMANDS = {
+  bullmq: [process.execPath, join(HERE, 'bullmq.cjs')],
+  celery: [process.env['PYTHON'] ?? 'python3', join(HERE, 'celery_jobs.py')],
+} as const;
+
+const JOBS_A_SECOND = 400;
+const WORKERS = 2;
+const KILL_EVERY_MS = 20_000;
+const DOWN_MS = 4_000;
+/** Which of the kills strikes all. */
+const KILL_OF_ALL = 3;
+/** So many come after the last kill, to show who still works. */
+const LAST_JOBS = 15 * JOBS_A_SECOND;
+/** Without a job being added or worked. */
+const PATIENCE_MS = 40_000;
+const LOOK_MS = 1_000;
+
+/** Returns the exit code. */
+export async function soak(
+  { programs, servers, jobs, output }: SoakArguments,
+  out: (line: string) => void,
+): Promise<number> {
+  const codes: number[] = [];
+  // What was started ends with an exit of this process, not with its death by a signal.
+  for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => process.exit(EXIT_CODES.defect));
+  for (const program of programs) {
+    const [executable, file] = COMMANDS[program];
+    if (spawnSync(executable, [file, 'check']).status !== 0) {
+      out(`${program} is not installed: left out`);
+      continue;
+    }
+    const folder = join(output ?? join('dist', 'nemesis'), `${program}-${servers}`);
+    rmSync(folder, { recursive: true, force: true });
+    mkdirSync(folder, { recursive: true });
+    const [port = 0] = await freePorts(1);
+    const started = await (servers === 'dcache' ? startDcache : startSentinel)(folder);
+    const run = new Soak({ command: COMMANDS[program], servers: started, port, jobs, folder });
+    try {
+      const found = await run.play();
+      out(`${program} on ${servers}, ${run.kills} kills: ${describe(found)}; logs: ${folder}`);
+      codes.push(EXIT_CODES[verdictOn(found)]);
+    } catch (error) {
+      out(`${program} on ${servers}: ${String(error)}; logs: ${folder}`);
+      codes.push(EXIT_CODES[verdictOf(error).type]);
+    } finally {
+      await started.stop();
+    }
+  }
+  return codes.find((code) => code !== EXIT_CODES.passed) ?? codes[0] ?? EXIT_CODES.usage;
+}
+
+function describe({ acknowledged, lost, left, repeated, stoppedWorkers }: Tally): string {
+  const ofJobs = `${lost} lost, ${left} left in the queue, ${repeated} worked once more`;
+  return `${acknowledged} jobs acknowledged, ${ofJobs}; ${stoppedWorkers} of ${WORKERS} workers have stopped`;
+}
+
+interface SoakParts {
+  readonly command: readonly string[];
+  readonly servers: Servers;
+  readonly port: number;
+  readonly jobs: number;
+  readonly folder: string;
+}
+
+class Soak {
+  kills = 0;
+  private readonly parts: SoakParts;
+  private readonly processes: NodeProcess[] = [];
+
+  constructor(parts: SoakParts) {
+    this.parts = parts;
+  }
+
+  async play(): Promise<Tally> {
+    const { servers, port, jobs } = this.parts;
+    const balancer = await balance(servers, port);
+    try {
+      const workers = Array.from({ length: WORKERS }, (_, i) => this.start('work', `worker-${i + 1}`));
+      const adder = this.start('add');
+      let [firstAfterKills, killAtMs] = [0, performance.now() + KILL_EVERY_MS];
+      const look = (left: readonly number[]): Tally => {
+        const [acknowledged = [], ...worked] = [adder, ...workers].map((one) => this.notesOf(one));
+        return tally({ acknowledged, worked, left, firstAfterKills });
+      };
+      for (let [before, movedAtMs] = ['', performance.now()]; performance.now() - movedAtMs < PATIENCE_MS;) {
+        await pause(LOOK_MS);
+        const { acknowledged, lost: notWorked } = look([]);
+        if (!adder.running && notWorked === 0) break;
+        if (before !== `${acknowledged} ${notWorked}`)
+          [before, movedAtMs] = [`${acknowledged} ${notWorked}`, performance.now()];
+        if (performance.now() < killAtMs || !adder.running || acknowledged > jobs - LAST_JOBS) continue;
+        killAtMs += KILL_EVERY_MS;
+        await this.kill();
+        firstAfterKills = this.notesOf(adder).at(-1) ?? 0;
+      }
+      if (adder.exitCode !== 0) throw new Finding('stuck', `not all jobs were added:\n${adder.tail()}`);
+      const lister = this.start('left');
+      await lister.ended;
+      if (lister.exitCode !== 0) throw new Finding('stuck', `the queue cannot be read:\n${lister.tail()}`);
+      return look(this.notesOf(lister));
+    } finally {
+      await Promise.all(this.processes.map((one) => one.kill()));
+      balancer.close();
+    }
+  }
+
+  private async kill(): Promise<void> {
+    const { servers } = this.parts;
+    const dead = servers.names.map((name) => servers.processOf(name)).find(({ running }) => !running);
+    if (dead !== undefined) throw new Finding('defect', `${dead.name} ${await dead.ended}:\n${dead.tail()}`);
+    const victims = ++this.kills === KILL_OF_ALL ? servers.names : [await servers.leader()];
+    await Promise.all(victims.map((name) => servers.processOf(name).kill()));
+    await pause(DOWN_MS);
+    for (const name of victims) servers.start(name);
+  }
+
+  private start(role: 'add' | 'work' | 'left', name: string = role): NodeProcess {
+    const { command, port, jobs, folder } = this.parts;
+    const file = join(folder, `${name}.jobs`);
+    writeFileSync(file, '');
+    const args = [role, port, file, jobs, JOBS_A_SECOND].map(String);
+    const started = new NodeProcess(name, [...command, ...args], join(folder, `${name}.log`));
+    this.processes.push(started);
+    return started;
+  }
+
+  private notesOf({ name }: NodeProcess): number[] {
+    return readFileSync(join(this.parts.folder, `${name}.jobs`), 'utf8')
+      .split('\n')
+      .slice(0, -1)
+      .map(Number);
+  }
+}

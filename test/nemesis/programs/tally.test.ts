@@ -1,0 +1,23 @@
+import { expect, test } from 'vitest';
+import { tally, verdictOn } from './tally.js';
+
+const NOTES = {
+  acknowledged: [0, 1, 2, 3],
+  worked: [
+    [0, 1, 2],
+    [1, 3, 4],
+  ],
+  left: [],
+  firstAfterKills: 2,
+};
+
+test('a job may be worked twice, or without having been acknowledged', () => {
+  expect(tally(NOTES)).toEqual({ acknowledged: 4, lost: 0, left: 0, repeated: 1, stoppedWorkers: 0 });
+  expect(verdictOn(tally(NOTES))).toBe('passed');
+});
+
+test('one that is gone is told from one that is left, and a worker that has stopped is noticed though others go on', () => {
+  expect(verdictOn(tally({ ...NOTES, acknowledged: [5] }))).toBe('violation');
+  expect(verdictOn(tally({ ...NOTES, acknowledged: [5], left: [5] }))).toBe('stuck');
+  expect(verdictOn(tally({ ...NOTES, firstAfterKills: 3 }))).toBe('stuck');
+});

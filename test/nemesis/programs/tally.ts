@@ -1,0 +1,41 @@
+/** What has become of the jobs of a soak. Pure. */
+import type { Verdict } from '../verdict.js';
+
+/** Jobs by their numbers. */
+export interface Notes {
+  readonly acknowledged: readonly number[];
+  /** By worker. */
+  readonly worked: readonly (readonly number[])[];
+  /** Those that the servers still have at the end. */
+  readonly left: readonly number[];
+  /** The first that was added when all servers were back from the last kill. */
+  readonly firstAfterKills: number;
+}
+
+export interface Tally {
+  readonly acknowledged: number;
+  /** Of these, those that are neither worked nor there any more. */
+  readonly lost: number;
+  /** Those that are there, and were not worked. */
+  readonly left: number;
+  /** How often a job was worked once more. */
+  readonly repeated: number;
+  /** Workers that have done none of the jobs which came after the last kill. */
+  readonly stoppedWorkers: number;
+}
+
+export function tally({ acknowledged, worked, left, firstAfterKills }: Notes): Tally {
+  const [done, there] = [new Set(worked.flat()), new Set(left)];
+  const missing = acknowledged.filter((number) => !done.has(number));
+  const lost = missing.filter((number) => !there.has(number)).length;
+  return {
+    ...{ acknowledged: acknowledged.length, lost, left: missing.length - lost },
+    repeated: worked.flat().length - done.size,
+    stoppedWorkers: worked.filter((own) => own.every((number) => number < firstAfterKills)).length,
+  };
+}
+
+export function verdictOn({ lost, left, stoppedWorkers }: Tally): Verdict['type'] {
+  if (lost > 0) return 'violation';
+  return left + stoppedWorkers > 0 ? 'stuck' : 'passed';
+}
