@@ -23,13 +23,13 @@ export const CLUSTER_VERSIONS = [
     version: 4,
     release: '0.3.0',
     switchesOn:
-      'a flush of a partition as one entry of its log; large values that stay in raft mode while they are used; sets, sorted sets and lists',
+      'a flush of a partition as one entry of its log; large values that stay in raft mode while they are used',
   },
   {
     version: 5,
     release: '0.3.0',
     switchesOn:
-      'databases 1 to 15 of Redis clients; lines of clients that wait; which events of keys are published; channels of users',
+      'databases 1 to 15 of Redis clients; sets, sorted sets, lists and streams; collections of any size, which end and are renamed by their heads; lines of clients that wait; which events of keys are published; channels of users',
   },
 ] as const satisfies readonly ClusterVersion[];
 
@@ -47,8 +47,8 @@ export const PLACES_CLUSTER_VERSION = 2;
 export const HASHES_CLUSTER_VERSION = 3;
 /** From here on the header of an entry may say which versions of values are over (replication/entry-codec.ts). */
 export const FLUSH_CLUSTER_VERSION = 4;
-/** From here on keys may hold collections that are no hashes (store/collection.ts). */
-export const COLLECTIONS_CLUSTER_VERSION = 4;
+/** From here on keys may hold collections that are no hashes (store/collection.ts), and all of them have any size (store/hashes/). */
+export const COLLECTIONS_CLUSTER_VERSION = 5;
 /** From here on replicas of raft mode may be told to keep large values that are in use (store/memory-cap.ts). */
 export const KEEPS_LARGE_CLUSTER_VERSION = 4;
 /** From here on keys may have the mark of a database (store/databases.ts). */

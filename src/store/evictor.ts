@@ -4,7 +4,8 @@
  * `lru` is CLOCK over the log: segments are taken in the order of their age; a record that was touched since it was written
  * moves to the open segment and loses its mark, another one ends (compare Segcache, NSDI 2021). One bit a record, whole
  * segments come free, and what was read again stays. A value of many records is in use while its first one is touched or young, which is
- * written anew with each change; segments with more of that than may be moved are passed over.
+ * written anew with each change; segments with more of that than may be moved are passed over. Collections without a time to live stay where they
+ * are as long as any sealed segment has something else (lasting-segments.ts).
  *
  * `ttl` looks at some records at a random place of the index and ends the one that expires first, as Redis does; when none of them expires, it
  * reads the segment with the soonest expiry.
@@ -20,14 +21,23 @@ import { LIMITS } from '../base/limits.js';
 import { avalanche } from './byte-hash.js';
 import type { Cleaner } from './cleaner.js';
 import type { PartialDeletes } from './expirer.js';
-import { decodeHeadValue } from './fragments.js';
 import { IndexCursor } from './hash-index.js';
+import { headOver } from './hashes/bucket-records.js';
+import { LastingSegments } from './lasting-segments.js';
 import { type Location, locationAt, offsetOf, segmentOf, STANDARD_LAYOUT } from './layout.js';
 import type { LocationCommands } from './location-commands.js';
 import type { MemoryCap } from './memory-cap.js';
 import type { PartitionStore } from './partition-store.js';
 import type { Placement } from './placement.js';
-import { isHead, isNumbered, RECORD_BUCKET, RecordView } from './record.js';
+import {
+  isNumbered,
+  RECORD_BUCKET,
+  RECORD_HASH,
+  RECORD_HASH_HEAD,
+  RECORD_HEAD,
+  RECORD_REMAINS,
+  RecordView,
+} from './record.js';
 import type { Segment } from './segment.js';
 import { isColder } from './segment-table.js';
 import type { Values } from './values.js';
@@ -40,6 +50,10 @@ const MAX_SPARED_BYTES = 256 * 1024;
 const MAX_PASSED = (2 * LIMITS.maxValueBytes) / STANDARD_LAYOUT.largestBytes;
 /** Bytes that were ended in a segment which is to be passed over. */
 const IN_USE = -1;
+/** The same of one that has nothing left but collections that last. */
+const LASTS = -2;
+/** To find that out counts as ending this part of it, so that budgets bound it too. */
+const LOOKED_THROUGH_SHARE = 1 / 16;
 const LOWEST_TAG = -(2 ** 31);
 const NO_NUMBERS: ReadonlySet<number> = new Set();
 /** A segment of which values have been ended by `ttl` is emptied if they made up at least this part of it. */
@@ -65,6 +79,7 @@ interface Spared {
 }
 
 export class Evictor {
+  readonly lasting: LastingSegments;
   private readonly store: PartitionStore;
   private readonly commands: LocationCommands;
   private readonly cap: MemoryCap;
@@ -73,7 +88,6 @@ export class Evictor {
   private readonly values: Values;
   private readonly partialDeletes: PartialDeletes;
   private readonly view = new RecordView();
-  private readonly head = new RecordView();
   private readonly cursor = new IndexCursor();
   /** The segment that `lru` empties, by number and serial; 0 for none. */
   private segmentNumber = 0;
@@ -85,6 +99,7 @@ export class Evictor {
 
   constructor({ partition, commands, cap, placement, cleaner, values, partialDeletes }: EvictorParts) {
     this.store = partition;
+    this.lasting = new LastingSegments(partition.table);
     this.commands = commands;
     this.cap = cap;
     this.placement = placement;
@@ -125,6 +140,7 @@ export class Evictor {
       // Under a cap of the node, no more is moved at once than the log has room for (memory-reserve.ts); the next call goes on there.
       const mostHeadless = this.cap.isLimited ? Infinity : segment.length;
       const bytes = this.endNextIn(segment, spared, mostTouched, mostHeadless);
+      if (bytes === LASTS) return Math.ceil(segment.length * LOOKED_THROUGH_SHARE);
       if (bytes === IN_USE) {
         spared.passed?.add(segment.number);
         this.segmentSerial = 0;
@@ -150,9 +166,10 @@ export class Evictor {
     let bytes;
     do {
       bytes = this.endNextIn(segment, spared, mostTouched, Infinity);
-      freed += bytes;
+      freed += Math.max(0, bytes);
     } while (bytes > 0);
     if (segment.liveBytes === 0) this.finish(segment);
+    else if (bytes === LASTS && freed >= segment.length * WORTH_EMPTYING_SHARE) this.cleaner.empty(number);
     return freed;
   }
 
@@ -188,6 +205,11 @@ export class Evictor {
   private endNextIn(segment: Segment, spared: Spared, mostTouched: number, mostHeadless: number): number {
     while (segment.liveBytes > 0) {
       const offset = this.offset;
+      if (offset >= segment.length) {
+        this.lasting.add(segment);
+        this.segmentSerial = 0;
+        return LASTS;
+      }
       const view = this.view;
       view.read(segment.bytes, offset);
       if (!this.store.isRecordAt(segment, offset, view)) {
@@ -204,6 +226,12 @@ export class Evictor {
         }
         continue;
       }
+      const isLastResort = this.lasting.has(segment);
+      if (!isLastResort && this.lasts(view)) {
+        const mayMove = spared.touched < mostTouched && this.lasting.takeMove(view.sizeBytes);
+        if (mayMove && this.spare(segment, offset, view)) spared.touched += view.sizeBytes;
+        continue;
+      }
       const isInUse = this.isInUse(segment, offset, view);
       const maySpare = isInUse && spared.touched < mostTouched;
       if (maySpare && this.spare(segment, offset, view)) {
@@ -213,7 +241,11 @@ export class Evictor {
       } else if (isInUse && this.isPart(view) && spared.passed !== undefined) {
         return IN_USE;
       } else if (this.isEndable(view)) {
-        return this.evict(segment, offset, view);
+        const bytes = this.evict(segment, offset, view);
+        // A bucket whose collection has ended by its head.
+        if (segment.isLive(offset)) this.offset = offset;
+        if (!isLastResort && !this.cap.isLimited) this.lasting.onOtherEvicted(bytes);
+        return bytes;
       } else {
         spared.kept += view.sizeBytes;
         if (spared.kept > MAX_SPARED_BYTES || !this.cleaner.moveRecord(segment, offset, view))
@@ -226,6 +258,7 @@ export class Evictor {
   private begin(segment: Segment): void {
     this.segmentNumber = segment.number;
     this.segmentSerial = segment.serial;
+    this.lasting.begunAt = this.store.table.opened;
     this.offset = 0;
   }
 
@@ -236,15 +269,17 @@ export class Evictor {
 
   /** Ends what expires in a segment, and empties it if that was much of it. */
   private endExpiringIn(segment: Segment): number {
-    let freed = 0;
+    let [freed, hasRemains] = [0, false];
     for (let offset = 0; offset < segment.length; offset += this.view.sizeBytes) {
       this.view.read(segment.bytes, offset);
       if (this.view.expiresAtMs === 0 || !segment.isLive(offset)) continue;
+      hasRemains ||= this.view.kind === RECORD_REMAINS;
+      if (this.view.kind === RECORD_REMAINS) continue;
       this.evictedTotal++;
       const location = locationAt(segment.number, offset);
       freed += this.partialDeletes.end(this.store.tagOf(this.view), location, this.view, 'evict');
     }
-    segment.soonestExpiryMs = Infinity;
+    if (!hasRemains) segment.soonestExpiryMs = Infinity;
     if (freed >= segment.length * WORTH_EMPTYING_SHARE) this.cleaner.empty(segment.number);
     return freed;
   }
@@ -252,7 +287,8 @@ export class Evictor {
   private currentSegment(): Segment | undefined {
     if (this.segmentSerial === 0) return undefined;
     const segment = this.store.table.maybe(this.segmentNumber);
-    return segment?.serial === this.segmentSerial && segment.isCleanable ? segment : undefined;
+    if (segment?.serial !== this.segmentSerial || !segment.isCleanable) return undefined;
+    return this.lasting.has(segment) && this.lasting.begunAt !== this.store.table.opened ? undefined : segment;
   }
 
   /** The segment to be emptied next, from its beginning; undefined if there is none, or its bytes are elsewhere. */
@@ -270,11 +306,21 @@ export class Evictor {
   }
 
   private nextSealed(isLastResort: boolean, passed: ReadonlySet<number>): Segment | undefined {
+    const isOther = (segment: Segment): boolean => !this.lasting.has(segment);
+    const next = this.nextAmong(isLastResort, (segment) => isOther(segment) && !passed.has(segment.number));
+    if (next !== undefined) return next;
+    const othersAreLeft = (passed.size > 0 || !isLastResort) && this.oldestSealed(isOther) !== undefined;
+    return othersAreLeft ? undefined : this.nextAmong(isLastResort, ({ number }) => !passed.has(number));
+  }
+
+  private nextAmong(isLastResort: boolean, isOffered: (segment: Segment) => boolean): Segment | undefined {
     // Under a cap of its own, a store makes room by what is here.
-    if (this.cap.isLimited) return this.oldestSealed(({ number, isCleanable }) => isCleanable && !passed.has(number));
-    const oldest = this.oldestSealed(({ number }) => !passed.has(number));
+    if (this.cap.isLimited) return this.oldestSealed((segment) => segment.isCleanable && isOffered(segment));
+    const oldest = this.oldestSealed(isOffered);
     if (oldest === undefined || this.mayEmpty(oldest)) return oldest;
-    return isLastResort ? this.oldestSealed(({ number }) => !passed.has(number) && this.cap.frees(number)) : undefined;
+    return isLastResort
+      ? this.oldestSealed((segment) => isOffered(segment) && this.cap.frees(segment.number))
+      : undefined;
   }
 
   /** Whether it helps to release this segment: memory comes free, or the next segment costs no shard because of it. */
@@ -311,7 +357,7 @@ export class Evictor {
   /** Whether the value was used since this record was written, or was moved for it. */
   private isInUse(segment: Segment, offset: number, view: RecordView): boolean {
     if (!isNumbered(view.kind)) return segment.isTouched(offset);
-    const location = this.headOf(view);
+    const location = headOver(this.store, view);
     if (location === 0) return false;
     const { table } = this.store;
     const head = table.get(segmentOf(location));
@@ -335,30 +381,26 @@ export class Evictor {
 
   /**
    * Whether the value that the record in `view` belongs to can be ended by that record. A head has to wait for its fragments, and a hash ends as a whole:
-   * fields that are missing could not be told from those that it never had.
+   * fields that are missing could not be told from those that it never had. Remains go behind their buckets.
    */
   private isEndable(view: RecordView): boolean {
-    if (view.kind !== RECORD_BUCKET) return !isHead(view.kind) || this.values.isWhole(this.store.tagOf(view), view);
-    const head = this.headOf(view);
-    if (head === 0) return this.store.unsettled === 0;
-    this.store.readAt(head, this.head);
-    return this.values.isWhole(this.store.tagOf(this.head), this.head);
+    if (view.kind === RECORD_BUCKET) return headOver(this.store, view) !== 0 || this.store.unsettled === 0;
+    return view.kind === RECORD_HEAD ? this.values.isWhole(view) : view.kind !== RECORD_REMAINS;
   }
 
-  /** Location of the head of the value that the fragment in `view` belongs to; 0 if its bytes are elsewhere, or it was lost. */
-  private headOf(view: RecordView): Location {
-    const { found } = this.store;
-    const tag = this.store.hash.keyTag(view.bytes, view.keyStart, view.keyEnd);
-    const head = this.store.find(tag, view.bytes, view.keyStart, view.keyEnd);
-    if (head === 0 || !isHead(found.kind) || decodeHeadValue(found).version !== view.version) return 0;
-    return head;
+  /** Whether the record in `view` is of a collection without a time to live. */
+  private lasts(view: RecordView): boolean {
+    if (!this.cap.knowsCollections) return false;
+    if (view.kind === RECORD_BUCKET) return headOver(this.store, view) !== 0 && this.store.found.expiresAtMs === 0;
+    const isCollection = view.kind === RECORD_HASH || view.kind === RECORD_HASH_HEAD;
+    return isCollection && view.expiresAtMs === 0 && !this.store.isFlushed(view);
   }
 
   private evict(segment: Segment, offset: number, view: RecordView): number {
     const location = locationAt(segment.number, offset);
     this.evictedTotal++;
     if (!isNumbered(view.kind)) return this.values.remove(this.store.tagOf(view), location, view, 'evict');
-    const head = this.headOf(view);
+    const head = headOver(this.store, view);
     if (head === 0) {
       const { sizeBytes } = view;
       this.values.removeFragment(this.store.tagOf(view), location, sizeBytes, 'evict');
@@ -400,31 +442,35 @@ export class Evictor {
   }
 
   private findSoonest(): Location {
+    const passed = new Set<Segment>();
     for (;;) {
       let due: Segment | undefined;
       for (const segment of this.store.table.all()) {
-        if (segment.isRaw && segment.soonestExpiryMs < (due?.soonestExpiryMs ?? Infinity)) due = segment;
+        if (segment.isRaw && !passed.has(segment) && segment.soonestExpiryMs < (due?.soonestExpiryMs ?? Infinity))
+          due = segment;
       }
       if (due === undefined) return 0;
       if (due.state === 'sealed' && !this.store.isIntact(due)) continue;
       const location = this.soonestIn(due);
       if (location !== 0) return location;
+      passed.add(due);
     }
   }
 
   /** The record of a segment that expires first, 0 if none does; makes the segment's soonest expiry exact. */
   private soonestIn(segment: Segment): Location {
     let soonest = Infinity;
-    let location = 0;
+    let [location, hasRemains] = [0, false];
     for (let offset = 0; offset < segment.length; offset += this.view.sizeBytes) {
       this.view.read(segment.bytes, offset);
       const { expiresAtMs } = this.view;
       if (expiresAtMs === 0 || expiresAtMs >= soonest || !segment.isLive(offset)) continue;
+      hasRemains ||= this.view.kind === RECORD_REMAINS;
       if (!this.isEndable(this.view)) continue;
       soonest = expiresAtMs;
       location = locationAt(segment.number, offset);
     }
-    segment.soonestExpiryMs = soonest;
+    if (!hasRemains) segment.soonestExpiryMs = soonest;
     return location;
   }
 }

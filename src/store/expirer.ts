@@ -6,19 +6,23 @@
  * stand-in has the soonest expiries of segments whose bytes are elsewhere as well: `wantedElsewhere` says which of them is to be fetched, and
  * until it is here they are left out. A large value of which a part is elsewhere is ended piece by piece.
  */
+import type { Remains } from './hashes/remains.js';
 import { type Location, locationAt, offsetOf, segmentOf } from './layout.js';
 import type { RemoveReason } from './location-commands.js';
 import type { PartitionStore } from './partition-store.js';
-import { RECORD_HASH_HEAD, RecordView } from './record.js';
+import { RECORD_HASH_HEAD, RECORD_REMAINS, RecordView } from './record.js';
 import type { Segment } from './segment.js';
 import type { Values } from './values.js';
 
 const LOOK_COST_BYTES = 16;
 const REMOVE_COST_BYTES = 64;
+/** A segment with remains stays due, so that whoever gets it from here comes upon them as well (I26). */
+const REMAINS_AGAIN_MS = 1_000;
 
 export class Expirer {
   private readonly store: PartitionStore;
   private readonly partialDeletes: PartialDeletes;
+  private readonly remains: Remains;
   private readonly view = new RecordView();
   /** Segment being read, by number and serial. The number stays when it is done: the search goes on from there. */
   private segmentNumber = 0;
@@ -27,7 +31,8 @@ export class Expirer {
   private offset = 0;
   private soonestMs = Infinity;
 
-  constructor(store: PartitionStore, partialDeletes: PartialDeletes) {
+  constructor(store: PartitionStore, partialDeletes: PartialDeletes, remains: Remains) {
+    this.remains = remains;
     this.store = store;
     this.partialDeletes = partialDeletes;
   }
@@ -48,6 +53,7 @@ export class Expirer {
 
   /** No value is over before; Infinity if none ever is. May be early, until the segment that it lies in has been read. */
   get dueMs(): number {
+    if (this.remains.isDue) return 0;
     let soonest = Infinity;
     for (const segment of this.store.table.all()) {
       if (segment.isRaw) soonest = Math.min(soonest, this.dueIn(segment));
@@ -62,7 +68,7 @@ export class Expirer {
   wantedElsewhere(nowMs: number, isWorthIt: (number: number) => boolean): number {
     const { table } = this.store;
     if (table.droppedCount === 0) return 0;
-    const begun = this.partialDeletes.wantedElsewhere;
+    const begun = this.partialDeletes.wantedElsewhere || this.remains.wantedElsewhere;
     if (begun !== 0) return begun;
     let soonest = nowMs;
     let wanted = 0;
@@ -79,7 +85,7 @@ export class Expirer {
   /** Reads on for about `budgetBytes`, removing what has expired at `nowMs`. Returns the bytes that are dead now. */
   step(nowMs: number, budgetBytes: number): number {
     let budget = budgetBytes;
-    let freed = budget > 0 ? this.partialDeletes.step() : 0;
+    let freed = budget > 0 ? this.partialDeletes.step() + this.remains.step(budget) : 0;
     while (budget > 0 && nowMs >= this.store.nothingDueBeforeMs) {
       const segment = this.currentSegment() ?? this.findDue(nowMs);
       if (segment === undefined) return freed;
@@ -95,6 +101,11 @@ export class Expirer {
           if (!this.store.isRecordAt(segment, offset, view)) {
             this.segmentSerial = 0;
             return freed;
+          }
+          if (view.kind === RECORD_REMAINS) {
+            this.remains.note(this.store.tagOf(view), view);
+            this.soonestMs = Math.min(this.soonestMs, nowMs + REMAINS_AGAIN_MS);
+            continue;
           }
           const location = locationAt(segment.number, offset);
           const reason = isFlushed ? 'delete' : 'expire';
@@ -183,12 +194,12 @@ export class PartialDeletes {
 
   /** Ends the value whose first record is `view` at `location`, as far as it is here. Returns the bytes that are dead now. */
   end(tag: number, location: Location, view: RecordView, reason: RemoveReason): number {
-    // What is left of a hash comes up again by its own end.
-    const endsAtOnce = view.kind === RECORD_HASH_HEAD || this.values.isWhole(tag, view);
+    // What is left of a hash is the business of hashes/remains.ts.
+    const endsAtOnce = view.kind === RECORD_HASH_HEAD || this.values.isWhole(view);
     if (endsAtOnce) return this.values.remove(tag, location, view, reason);
     const { serial } = this.store.table.get(segmentOf(location));
     this.begun.push({ location, serial, reason });
-    return this.values.removeFragments(tag, view, reason);
+    return this.values.removeFragments(view, reason);
   }
 
   /** Goes on with what has been begun, as far as its bytes are here by now. Returns the bytes that are dead now. */
@@ -221,7 +232,7 @@ export class PartialDeletes {
       const [first] = this.begun;
       if (this.isThere(first)) {
         if (!this.readHead(first)) return segmentOf(first.location);
-        return this.values.missingSegment(this.store.tagOf(this.view), this.view);
+        return this.values.missingSegment(this.view);
       }
       this.begun.shift();
     }

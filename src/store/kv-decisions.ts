@@ -215,6 +215,13 @@ export class KvDecisions implements Keyspace {
     return { result, version: now?.version ?? 0 };
   }
 
+  renameHash(from: Uint8Array, to: Uint8Array): number {
+    const version = this.parts.nextVersion(to);
+    if (!this.segments.renameHash(from, to, version)) return 0;
+    this.parts.onWritten?.(version);
+    return version;
+  }
+
   putRun(run: FragmentRun, expiresAtMs: number): number {
     const version = this.parts.nextVersion(run.key);
     this.segments.setRun(run, version, this.timeMs, storedExpiry(expiresAtMs));

@@ -35,12 +35,19 @@ export interface MemoryRules {
   readonly policy: EvictionPolicy;
   /** With `lru`: values of many records stay while they are in use (evictor.ts). Replicas decide alike, and those of release 0.2.0 did without. */
   readonly keepsLarge?: true;
+  /** Collections have any size, end by their heads, and are evicted last. From cluster version 5 on; once in force it stays so. */
+  readonly knowsCollections?: true;
 }
 
 export const NO_CAP: MemoryRules = { maxBytes: Infinity, policy: 'noeviction' };
 
 export function sameRules(a: MemoryRules, b: MemoryRules): boolean {
-  return a.maxBytes === b.maxBytes && a.policy === b.policy && a.keepsLarge === b.keepsLarge;
+  return (
+    a.maxBytes === b.maxBytes &&
+    a.policy === b.policy &&
+    a.keepsLarge === b.keepsLarge &&
+    a.knowsCollections === b.knowsCollections
+  );
 }
 
 /**
@@ -68,6 +75,8 @@ export class MemoryCap {
   policy: EvictionPolicy = 'noeviction';
   /** As `MemoryRules.keepsLarge`. */
   keepsLarge = false;
+  /** As `MemoryRules.knowsCollections`. */
+  knowsCollections = false;
   private readonly store: PartitionStore;
   private limit = Infinity;
   /**

@@ -21,8 +21,8 @@ export const RECORD_HEAD = 2;
 export const RECORD_FRAGMENT = 3;
 export const RECORD_PACKED = 9;
 /**
- * Of a hash (collections/). `hash`: key and all of its fields. `hash head`: key and the description of buckets. `bucket`: some of the fields, or a piece
- * of these. `remains`: the head of a hash that has ended while some of its buckets were elsewhere; no key begins with it.
+ * Of a hash (hashes/). `hash`: key and all of its fields. `hash head`: key and the description of buckets. `bucket`: some of the fields, or a piece
+ * of these. `remains`: what the head of a hash said that has ended, until its buckets are cleared; no key begins with it.
  */
 export const RECORD_HASH = 17;
 export const RECORD_HASH_HEAD = 18;

@@ -31,7 +31,7 @@ export function removeKeys(store: SegmentStore, fromTag: number, limit: number, 
     // It was found damaged by a key further on.
     if (!partition.table.get(number).isRaw) return { removed, nextTag: tag, missing: [number] };
     partition.readAt(location, record);
-    if (record.kind !== RECORD_HASH_HEAD && !values.isWhole(tag, record)) {
+    if (record.kind !== RECORD_HASH_HEAD && !values.isWhole(record)) {
       return { removed, nextTag: tag, missing: [...neededFor(partition, record.key().slice(), true)] };
     }
     values.remove(tag, location, record, 'delete');

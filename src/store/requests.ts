@@ -67,6 +67,10 @@ export type HashChange =
     /** As the requests `increment` and `add` do with a value. */
     | { readonly type: 'increment'; readonly name: Uint8Array; readonly delta: bigint }
     | { readonly type: 'add'; readonly name: Uint8Array; readonly delta: string }
+    /** Sets `fields` and removes `names` of a collection that is there. None begins with it: some pages of one that was just evicted would be nonsense. */
+    | { readonly type: 'edit'; readonly fields: readonly Field[]; readonly names: readonly Uint8Array[] }
+    /** The key gets the collection of `from`, which ends, in place of what it has. Like `edit` it comes of drafts only (draft-store.ts), never from clients. */
+    | { readonly type: 'take-over'; readonly from: Uint8Array }
   ) &
     OfCollection;
 
@@ -253,7 +257,7 @@ export function asRejection({ code, message }: DcacheError): Rejection {
 
 export interface ScanEntry {
   readonly key: Uint8Array;
-  /** Empty unless values were asked for. */
+  /** Empty unless values were asked for; also of a collection that is larger than a value may be, which is read page by page. */
   readonly value: Uint8Array;
   readonly version: number;
   /** Time left in ms, null when the key lives for ever. */
@@ -376,10 +380,18 @@ function namesBytes(names: readonly Uint8Array[]): number {
   return names.reduce((sum, { length }) => sum + length + FIELD_BYTES, 0);
 }
 
+function fieldsBytes(fields: readonly Field[]): number {
+  return fields.reduce((sum, { name, value }) => sum + name.length + value.length + FIELD_BYTES, 0);
+}
+
 function changeBytes(change: HashChange): number {
   switch (change.type) {
     case 'set':
-      return change.fields.reduce((sum, { name, value }) => sum + name.length + value.length + FIELD_BYTES, 0);
+      return fieldsBytes(change.fields);
+    case 'edit':
+      return fieldsBytes(change.fields) + namesBytes(change.names);
+    case 'take-over':
+      return change.from.length + FIELD_BYTES;
     case 'remove':
       return namesBytes(change.names);
     case 'increment':

@@ -10,7 +10,6 @@ import { MAX_SEGMENTS } from './layout.js';
 import type { MemoryCap } from './memory-cap.js';
 import type { PartitionStore } from './partition-store.js';
 import type { Placement } from './placement.js';
-import { RecordRefs } from './record.js';
 import type { Values } from './values.js';
 
 /** A value that does not fit gives expired ones this much reading to make room. */
@@ -33,7 +32,6 @@ export interface RoomParts {
 
 export class Room {
   private readonly parts: RoomParts;
-  private readonly refs = new RecordRefs();
 
   constructor(parts: RoomParts) {
     this.parts = parts;
@@ -48,9 +46,7 @@ export class Room {
     this.parts.expirer.step(nowMs, EXPIRY_FOR_ROOM_BYTES);
     const old = partition.find(tag, key, 0, key.length);
     const oldExpires = partition.found.expiresAtMs > 0;
-    this.refs.clear();
-    if (old !== 0) values.collect(tag, old, partition.found, this.refs);
-    const oldBytes = this.refs.totalBytes();
+    const oldBytes = old === 0 ? 0 : values.storedBytes(tag, old, partition.found);
     this.makeWay(totalBytes - oldBytes, totalBytes, oldExpires ? 0 : oldBytes);
   }
 
@@ -66,7 +62,10 @@ export class Room {
   private makeWay(growth: number, neededBytes: number, goesBytes: number): void {
     const { partition, cap, values } = this.parts;
     const limit = cap.liveLimitBytes;
-    if (growth <= 0 || partition.table.liveBytes + growth <= limit) return;
+    if (growth <= 0) return;
+    const enough = Math.max(limit, partition.table.liveBytes) - growth;
+    while (partition.table.liveBytes > enough && values.remains.isDue) values.remains.step(EXPIRY_FOR_ROOM_BYTES);
+    if (partition.table.liveBytes + growth <= limit || values.remains.isDue) return;
     const { policy } = cap;
     if (policy === 'noeviction') throw this.fullError(neededBytes);
     const stays = policy === 'lru' ? 0 : partition.table.liveBytes - values.expiringBytes - goesBytes;
@@ -104,6 +103,9 @@ export class Room {
   }
 
   private evict(isLastResort = false, mostTouched?: number): number {
+    // Nothing that is still good goes while there is something that has ended.
+    const { remains } = this.parts.values;
+    if (remains.isDue) return Math.max(1, remains.step(EXPIRY_FOR_ROOM_BYTES));
     switch (this.parts.cap.policy) {
       case 'noeviction':
         return 0;

@@ -92,16 +92,17 @@ class Page {
     assert(found === 'hit', 'a key that was just read is there');
     const { entry } = store;
     const { isHash, collection } = entry;
+    const withValue = request.withValues && entry.valueBytes <= LIMITS.maxValueBytes;
     if (isHash && request.withValues) {
-      if (request.withHashes !== true || store.hashes.found(key).isBroken) return true;
+      if (request.withHashes !== true || (withValue && store.hashes.found(key).isBroken)) return true;
       store.lookUp(key, store.clockMs);
     }
-    const bytes = key.length + (request.withValues ? entry.valueBytes : 0);
+    const bytes = key.length + (withValue ? entry.valueBytes : 0);
     if (entries.length > 0 && this.bytes + bytes > LIMITS.maxScanPageBytes) return false;
     this.bytes += bytes;
     const ttlMs = timeLeftMs(entry.expiresAtMs === 0 ? Infinity : entry.expiresAtMs, this.nowMs);
     const { version } = entry;
-    const value = request.withValues ? entry.copyOfValue() : EMPTY_BYTES;
+    const value = withValue ? entry.copyOfValue() : EMPTY_BYTES;
     const of = collection === undefined || collection === 'hash' ? {} : { of: collection };
     entries.push({ key, value, version, ttlMs, ...(isHash && request.withHashes === true ? { isHash, ...of } : {}) });
     return true;

@@ -17,9 +17,7 @@ export function noScripts(): DcacheError {
 export interface ScriptAnswer {
   /** For the client. */
   readonly told: Uint8Array;
-  /** What it has done. */
-  readonly requests: readonly KeyRequest[];
-  /** The same for those who listen; left out while nobody does. */
+  /** What it has done, for those who listen; left out while nobody does. */
   readonly events?: readonly KeyEvent[];
   /** The script has passed its bounds, and nothing of it may remain: what has run since `begin` has to run again without it. */
   readonly isStopped: boolean;
@@ -28,10 +26,13 @@ export interface ScriptAnswer {
 /** A script has come to a key that it has built and that is not at hand yet. Nothing of it has happened; it runs again when the key is. */
 export class KeyNeeded extends Error {
   readonly key: Uint8Array;
+  /** What was asked of it. */
+  readonly part: KeyRequest;
 
-  constructor(key: Uint8Array) {
+  constructor(key: Uint8Array, part: KeyRequest = { type: 'inspect', key }) {
     super('a script needs a key that is not at hand');
     this.key = key;
+    this.part = part;
   }
 }
 
@@ -43,12 +44,14 @@ export type BuiltKeys = (key: Uint8Array) => boolean;
 
 /** Runs scripts, one at a time, on a private copy of their keys. */
 export interface ScriptEngine {
-  /** A new copy. @param read what is there now. @param nowMs the time for all that follows. @param isHere left out: all keys are */
-  begin(read: ReadKey, nowMs: number, isHere?: BuiltKeys): void;
+  /** A new copy. @param read what is there now. @param nowMs the time for all that follows. @param isHere left out: all keys are. @param knowsCollections as the store's `MemoryRules` say */
+  begin(read: ReadKey, nowMs: number, isHere?: BuiltKeys, knowsCollections?: boolean): void;
   /** Does not throw for what is in a script, but for KeyNeeded. @param keys gets of those that it has declared */
   run(script: Script, keys: readonly KeyRequest[]): ScriptAnswer;
   /** Why it is no script; undefined if it is. */
   faultOf(text: Uint8Array): string | undefined;
   /** Keys that scripts since `begin` have looked at, as they were then. */
   readonly seen: readonly SeenKey[];
+  /** What they have done, all together. */
+  changes(): readonly KeyRequest[];
 }

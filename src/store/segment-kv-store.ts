@@ -86,12 +86,18 @@ export class SegmentKvStore implements KvStore {
   }
 
   get memoryRules(): MemoryRules {
-    const { maxBytes, policy, keepsLarge } = this.segments.cap;
-    return { maxBytes, policy, ...(keepsLarge ? { keepsLarge } : {}) };
+    const { maxBytes, policy, keepsLarge, knowsCollections } = this.segments.cap;
+    return {
+      maxBytes,
+      policy,
+      ...(keepsLarge ? { keepsLarge } : {}),
+      ...(knowsCollections ? { knowsCollections } : {}),
+    };
   }
 
   setMemoryRules(rules: MemoryRules): void {
     if (!sameRules(rules, this.memoryRules)) this.segments.setCap(rules.maxBytes, rules.policy, rules.keepsLarge);
+    this.segments.cap.knowsCollections ||= rules.knowsCollections === true;
   }
 
   applyReadMarks(marks: readonly number[]): void {
@@ -225,6 +231,7 @@ export class SegmentKvStore implements KvStore {
     const before = this.segments;
     this.segments = this.newStore(this.seed);
     this.segments.setCap(before.cap.maxBytes, before.cap.policy);
+    this.segments.cap.knowsCollections = before.cap.knowsCollections;
     this.segments.tick(before.clockMs, 0);
     before.dispose();
     this.options.news?.watch.onAllChanged();

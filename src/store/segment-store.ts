@@ -27,7 +27,6 @@ import {
   beginsKey,
   type KeyRecordKind,
   MAX_48_BITS,
-  RECORD_HASH_HEAD,
   RECORD_HEAD,
   RECORD_PACKED,
   RECORD_VALUE,
@@ -49,6 +48,8 @@ const EXPIRY_PER_WRITE_BYTES = 128;
 const CHANGE_BYTES = 32;
 /** In `decisionState`, in place of a policy: `lru` that keeps large values. */
 const KEEPS_LARGE = POLICIES.length;
+/** In `decisionState`, before each list that a store has which knows collections. No number in them is as low. */
+const NEXT_LIST = -(2 ** 32);
 
 export class SegmentStore {
   readonly partition: PartitionStore;
@@ -94,13 +95,13 @@ export class SegmentStore {
     this.cap.restore(options.maxBytes ?? Infinity, options.policy ?? 'noeviction', 0);
     this.placement = new Placement(this.partition, commands, this.cap);
     this.cleaner = new Cleaner(this.partition, commands, this.cap, this.placement, options.cleansAtRest);
-    this.values = new Values(this.partition, commands, this.placement);
+    this.values = new Values(this.partition, commands, this.placement, this.cap);
     const partialDeletes = new PartialDeletes(this.partition, this.values);
-    this.expirer = new Expirer(this.partition, partialDeletes);
+    this.expirer = new Expirer(this.partition, partialDeletes, this.values.remains);
     const { partition, cap, placement, cleaner, values } = this;
     this.evictor = new Evictor({ partition, commands, cap, placement, cleaner, values, partialDeletes });
     this.room = new Room(this);
-    this.hashes = new HashStore({ partition, commands, placement, room: this.room, values });
+    this.hashes = new HashStore({ partition, commands, cap, placement, room: this.room, values });
     this.reclaim = new Reclaim({ cap, cleaner, expirer: this.expirer, evictor: this.evictor, room: this.room });
     this.entry = new StoredEntry(this.partition, this.values, options.packer ?? new ValuePacker());
     this.adopt(options.state);
@@ -293,7 +294,9 @@ export class SegmentStore {
     this.refs.clear();
     this.refs.add(tag, old, oldSize);
     const expiringBytes = (expiresAtMs > 0 ? valueBytes - oldSize + size : 0) - (oldExpires ? valueBytes : 0);
-    this.write(kind, key, content, version, expiresAtMs, tag, size, expiringBytes, number);
+    const segment = this.placement.place('write', size);
+    const to = partition.append(segment, kind, key, content, version, expiresAtMs, number, size);
+    this.values.put(key, to, tag, this.refs, expiringBytes);
     this.tidy(size);
     return true;
   }
@@ -338,6 +341,24 @@ export class SegmentStore {
       this.tidy(plan.bytes);
       return { result, isChanged: true };
     }
+  }
+
+  /**
+   * Gives `to` the collection of `from`, with its time to live, in place of what it has. Where there is none, `to` ends: as if it had been evicted afterwards.
+   * @throws DcacheError KEY_TOO_LARGE, STORE_FULL
+   */
+  renameHash(from: Uint8Array, to: Uint8Array, version: number): boolean {
+    this.checkSizes(to, 0);
+    const isThere = (): boolean => this.lookUp(from, this.clock) === 'hit' && this.entry.isHash;
+    const bytes = isThere() ? this.hashes.renamingBytes(from, to) : 0;
+    if (bytes > 0) this.room.makeSpace(Math.min(bytes, this.partition.table.layout.largestBytes));
+    if (!isThere()) {
+      this.delete(to, this.clock);
+      return false;
+    }
+    this.hashes.rename(this.entry.location, to, version, bytes);
+    this.tidy(bytes);
+    return true;
   }
 
   /** What is there instead and is over is removed. */
@@ -423,7 +444,7 @@ export class SegmentStore {
 
   /** With `lru`: when that was last used which would be evicted next, on the clock of the pool; Infinity: there is nothing. Else 0. */
   get coldestAt(): number {
-    return this.cap.policy === 'lru' ? (this.partition.table.coldest?.usedAt ?? Infinity) : 0;
+    return this.cap.policy === 'lru' ? this.evictor.lasting.coldestAt : 0;
   }
 
   /** As `Reclaim.wantedElsewhere`. Changes nothing. */
@@ -463,6 +484,9 @@ export class SegmentStore {
       ...this.expirer.position,
       ...this.evictor.position,
       ...this.values.marked,
+      ...(this.cap.knowsCollections
+        ? [NEXT_LIST, ...this.values.remains.position, NEXT_LIST, ...this.evictor.lasting.position]
+        : []),
     ];
   }
 
@@ -474,7 +498,13 @@ export class SegmentStore {
     this.cap.keepsLarge = policy === KEEPS_LARGE;
     this.cap.restore(maxBytes, this.cap.keepsLarge ? 'lru' : (POLICIES[policy] ?? 'noeviction'), descent);
     this.placement.restore(write, move);
-    this.values.restore(expiringBytes, largeValues, keyCount, state.slice(21));
+    const [remains, lasting] = [state.indexOf(NEXT_LIST), state.lastIndexOf(NEXT_LIST)];
+    this.values.restore(expiringBytes, largeValues, keyCount, state.slice(21, remains < 0 ? undefined : remains));
+    this.cap.knowsCollections = remains >= 0;
+    if (remains >= 0) {
+      this.values.remains.restore(state.slice(remains + 1, lasting));
+      this.evictor.lasting.restore(state.slice(lasting + 1));
+    }
     this.cleaner.restore(state.slice(9, 13));
     this.expirer.restore(state.slice(13, 17));
     this.evictor.restore(state.slice(17, 21));
@@ -542,47 +572,9 @@ export class SegmentStore {
     size: number,
     totalBytes: number,
   ): void {
-    const { partition, refs } = this;
-    const old = partition.find(tag, key, 0, key.length);
-    let expiringBytes = expiresAtMs > 0 ? totalBytes : 0;
-    // In raft mode nobody has removed what is over before it is written to.
-    const oldEndMs = old === 0 ? 0 : partition.found.expiresAtMs;
-    if (oldEndMs > 0 && oldEndMs <= this.clock) this.values.tellEnd(partition.found, 'expire');
-    if (old !== 0 && partition.found.kind === RECORD_HASH_HEAD) {
-      partition.readAt(old, this.view);
-      if (!this.values.isWhole(tag, this.view)) {
-        return this.commands.together(2 * size + this.view.sizeBytes, () => {
-          this.values.remove(tag, old, this.view, 'delete');
-          refs.clear();
-          this.write(kind, key, content, version, expiresAtMs, tag, size, expiringBytes);
-        });
-      }
-      partition.readAt(old, partition.found);
-    }
-    refs.clear();
-    if (old !== 0) {
-      const oldExpires = partition.found.expiresAtMs > 0;
-      this.values.collect(tag, old, partition.found, refs);
-      if (oldExpires) expiringBytes -= refs.totalBytes();
-    }
-    this.write(kind, key, content, version, expiresAtMs, tag, size, expiringBytes);
-  }
-
-  /** Writes the record for which there is room, in place of those in `refs`. */
-  private write(
-    kind: KeyRecordKind,
-    key: Uint8Array,
-    content: Uint8Array,
-    version: number,
-    expiresAtMs: number,
-    tag: number,
-    size: number,
-    expiringBytes: number,
-    collection = 0,
-  ): void {
     const segment = this.placement.place('write', size);
-    const to = this.partition.append(segment, kind, key, content, version, expiresAtMs, collection, size);
-    this.values.put(key, to, tag, this.refs, expiringBytes);
+    const to = this.partition.append(segment, kind, key, content, version, expiresAtMs, 0, size);
+    this.values.replace(key, to, tag, expiresAtMs > 0 ? totalBytes : 0, this.clock);
   }
 
   private tidy(writtenBytes: number): void {

@@ -13,6 +13,7 @@ import { type Location, segmentOf } from './layout.js';
 import type { PartitionStore } from './partition-store.js';
 import { beginsKey, RECORD_HASH_HEAD, RECORD_HEAD, RecordView } from './record.js';
 import { changedBytes, namesOf } from './commands/change-hash.js';
+import { SIGNPOST } from './hashes/bucket-records.js';
 import { bucketsFor } from './hashes/hash-answers.js';
 import { neighbours, stepsFor } from './hashes/hash-draft.js';
 import { bucketBytesFor, StoredHash } from './hashes/hash-store.js';
@@ -73,6 +74,9 @@ function neededForAnswer(partition: PartitionStore, key: Uint8Array, question: H
 }
 
 function neededForChange(partition: PartitionStore, key: Uint8Array, change: HashChange): ReadonlySet<number> {
+  if (change.type === 'take-over') {
+    return new Set([...neededFor(partition, key, true), ...neededForHash(partition, change.from, () => [])]);
+  }
   return neededForHash(partition, key, (hash) => {
     const steps = stepsFor(changedBytes(change), bucketBytesFor(partition.table.layout, key));
     // Those that may be split or joined with it are read if they are here. So what is damaged has to be found before, and dropped.
@@ -91,8 +95,11 @@ function neededForHash(
   if (first.size > 0 || (!partition.checksBytes && partition.table.droppedCount === 0)) return first;
   const tag = partition.keyTag(key);
   if (partition.find(tag, key, 0, key.length) === 0 || partition.found.kind !== RECORD_HASH_HEAD) return first;
-  const hash = new StoredHash(partition, key, tag, partition.found);
+  const hash = new StoredHash(partition, key, partition.found);
   const needed = new Set<number>();
+  // It is replaced with the next name, and ends when the collection is small again.
+  if (hash.head?.home !== undefined && hash.records !== undefined)
+    addUnreadable(partition, hash.records.tagOf(SIGNPOST), needed);
   for (const bucket of wanted(hash)) {
     for (const bucketTag of hash.unreadableTags(bucket)) addUnreadable(partition, bucketTag, needed);
   }

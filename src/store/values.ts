@@ -8,9 +8,12 @@ import { packedLength, type ValuePacker } from '../compression/value-packer.js';
 import { countedAnew, MARK_BYTE, type MarkedCounts, NONE_MARKED } from './databases.js';
 import { type Collection, collectionOf } from './collection.js';
 import { decodeHeadValue, encodeHeadValue } from './fragments.js';
-import { decodeHashHead, numbersUnder } from './hashes/hash-head.js';
+import { recordsUnder } from './hashes/bucket-records.js';
+import { decodeHashHead } from './hashes/hash-head.js';
+import { Remains } from './hashes/remains.js';
 import { type Location, offsetOf, segmentOf } from './layout.js';
 import type { LocationCommands, RemoveReason } from './location-commands.js';
+import type { MemoryCap } from './memory-cap.js';
 import type { PartitionStore } from './partition-store.js';
 import type { Placement } from './placement.js';
 import {
@@ -23,11 +26,10 @@ import {
   RECORD_HASH_HEAD,
   RECORD_HEAD,
   RECORD_PACKED,
-  RECORD_REMAINS,
   RECORD_VALUE,
   recordBytes,
   RecordRefs,
-  type RecordView,
+  RecordView,
 } from './record.js';
 import type { PinnedValue } from './requests.js';
 import type { KeyNews } from './watch/key-news.js';
@@ -35,8 +37,10 @@ import type { KeyNews } from './watch/key-news.js';
 /** A fragment is at least this long, and as its key, unless it is the last: a shorter end of a segment stays empty. */
 export const MIN_FRAGMENT_BYTES = 2048;
 const NO_REFS = new RecordRefs();
-/** The end of what nobody may find, and only waits to be cleared away. */
-const LONG_OVER_MS = 1;
+/** A collection with no more buckets ends as a whole: remains would cost more. */
+const FEW_BUCKETS = 16;
+/** So does one with no more than these where there is no memory for remains: their list fits an entry of the log. */
+const MOST_BUCKETS_AT_ONCE = 65_536;
 
 /** The fragments of a large value that is being written: 0..count-1 of `version`. Owned by whoever began it. */
 export interface FragmentRun {
@@ -53,6 +57,9 @@ export interface FragmentRun {
 export class Values {
   /** Hears of each key that changes or ends. No part of the state. */
   news: KeyNews | undefined;
+  readonly remains: Remains;
+  private readonly cap: MemoryCap;
+  private readonly head = new RecordView();
   private readonly store: PartitionStore;
   private readonly commands: LocationCommands;
   private readonly placement: Placement;
@@ -63,7 +70,9 @@ export class Values {
   private keyTotal = 0;
   private markedKeys = NONE_MARKED;
 
-  constructor(store: PartitionStore, commands: LocationCommands, placement: Placement) {
+  constructor(store: PartitionStore, commands: LocationCommands, placement: Placement, cap: MemoryCap) {
+    this.remains = new Remains(store, commands, placement);
+    this.cap = cap;
     this.store = store;
     this.commands = commands;
     this.placement = placement;
@@ -121,7 +130,7 @@ export class Values {
   /** Lists the records of the value whose first is `view` at `location` under `tag`. Leaves `store.found` elsewhere. */
   collect(tag: number, location: Location, view: RecordView, refs: RecordRefs): void {
     refs.add(tag, location, view.sizeBytes);
-    if (isHead(view.kind)) this.collectFragments(tag, view, refs);
+    if (isHead(view.kind)) this.collectFragments(view, refs);
   }
 
   /** What the records of the value whose first is `view` under `tag` take. Leaves `store.found` elsewhere if the value is large. */
@@ -152,49 +161,90 @@ export class Values {
     this.expiringBytesTotal += expiringBytes;
   }
 
-  /** Whether all records of the value whose first is `view` under `tag` can be read, so that it can be ended. */
-  isWhole(tag: number, view: RecordView): boolean {
-    return this.missingSegment(tag, view) === 0;
+  /** As `put`, in place of whatever the key has. @param expiringBytes of the new value */
+  replace(key: Uint8Array, to: Location, tag: number, expiringBytes: number, nowMs = 0): void {
+    const { store, refs, head } = this;
+    const old = store.find(tag, key, 0, key.length);
+    refs.clear();
+    if (old === 0) return this.put(key, to, tag, refs, expiringBytes);
+    const expires = store.found.expiresAtMs > 0;
+    // In raft mode nobody has removed what is over before it is written to.
+    if (expires && store.found.expiresAtMs <= nowMs) this.tellEnd(store.found, 'expire');
+    const view = store.found.kind === RECORD_HASH_HEAD ? head : store.found;
+    if (view === head) store.readAt(old, head);
+    if (!this.leavesRemains(view)) {
+      this.collect(tag, old, view, refs);
+      return this.put(key, to, tag, refs, expiringBytes - (expires ? refs.totalBytes() : 0));
+    }
+    this.commands.together(head.sizeBytes, () => {
+      refs.add(tag, old, head.sizeBytes);
+      this.put(key, to, tag, refs, expiringBytes - (expires ? this.storedBytes(tag, old, head) : 0));
+      this.remains.leave(tag, head);
+    });
+  }
+
+  /** Whether all records of the value whose first is `view` can be read. */
+  isWhole(view: RecordView): boolean {
+    return this.missingSegment(view) === 0;
   }
 
   /** Number of a segment without its bytes in which a fragment of that value may be; 0: all that there is of it is here. */
-  missingSegment(tag: number, view: RecordView): number {
+  missingSegment(view: RecordView): number {
     if (!isHead(view.kind) || this.store.table.droppedCount === 0) return 0;
-    const key = view.key();
-    const { version } = decodeHeadValue(view);
-    for (const number of numbersUnder(view)) {
+    const records = recordsUnder(this.store, view);
+    for (const number of records.all()) {
       // What was lost with its segment, or ended before, is in nobody's way.
-      if (this.store.findFragment(key, tag, version, number) !== 0) continue;
-      if (this.store.unsettled !== 0) return segmentOf(this.store.unsettled);
+      if (records.find(number) === 0 && this.store.unsettled !== 0) return segmentOf(this.store.unsettled);
     }
     return 0;
   }
 
-  /**
-   * Ends the value whose first record is `view` at `location`; returns the bytes that are dead now. A hash of which a part is elsewhere leaves remains,
-   * which are over like a value whose time has run out (expirer.ts).
-   */
+  /** Ends the value whose first record is `view` at `location`; returns the bytes that are dead now. Of a large collection that is its head. */
   remove(tag: number, location: Location, view: RecordView, reason: RemoveReason): number {
-    this.tellEnd(view, reason);
-    if (view.kind === RECORD_HASH_HEAD && !this.isWhole(tag, view)) return this.leaveRemains(tag, location, view);
-    // What was flushed is not counted any more.
-    const isCounted = view.kind !== RECORD_REMAINS && !this.store.isFlushed(view);
-    const expires = view.expiresAtMs > 0 && isCounted;
+    if (this.leavesRemains(view)) {
+      this.commands.together(view.sizeBytes, () => {
+        this.removeFirst(tag, location, view, reason);
+        this.remains.leave(tag, view);
+      });
+      return view.sizeBytes;
+    }
     this.refs.clear();
     this.collect(tag, location, view, this.refs);
     const bytes = this.refs.totalBytes();
-    const marked = isCounted ? this.markedWithout(view) : this.markedKeys;
-    this.commands.remove(this.refs, reason);
-    if (isCounted) this.keyTotal = Math.max(0, this.keyTotal - 1);
-    this.markedKeys = marked;
-    if (expires) this.expiringBytesTotal -= bytes;
+    this.endKey(view, bytes, reason);
     return bytes;
   }
 
   /** The value whose first record is `view` is about to end. What a flush or an earlier end has left is no key any more. */
-  tellEnd(view: RecordView, reason: RemoveReason): void {
+  private tellEnd(view: RecordView, reason: RemoveReason): void {
     if (this.news?.watch.isEmpty !== false || !beginsKey(view.kind) || this.store.isFlushed(view)) return;
     this.news.onEnded(view.key(), reason);
+  }
+
+  /** Ends the key of a collection by its first record alone. In the same step its buckets have to get another head, or remains. */
+  removeFirst(tag: number, location: Location, view: RecordView, reason: RemoveReason): void {
+    const bytes = this.storedBytes(tag, location, view);
+    this.refs.clear();
+    this.refs.add(tag, location, view.sizeBytes);
+    this.endKey(view, bytes, reason);
+  }
+
+  /** Removes `refs`, of which the first is `view`. @param bytes of the whole value */
+  private endKey(view: RecordView, bytes: number, reason: RemoveReason): void {
+    this.tellEnd(view, reason);
+    this.commands.remove(this.refs, reason);
+    // What was flushed is not counted any more.
+    if (this.store.isFlushed(view)) return;
+    this.keyTotal = Math.max(0, this.keyTotal - 1);
+    this.markedKeys = this.markedWithout(view);
+    if (view.expiresAtMs > 0) this.expiringBytesTotal = Math.max(0, this.expiringBytesTotal - bytes);
+  }
+
+  private leavesRemains(view: RecordView): boolean {
+    if (view.kind !== RECORD_HASH_HEAD) return false;
+    const { count } = decodeHeadValue(view);
+    if (count > MOST_BUCKETS_AT_ONCE) return true;
+    return (this.cap.knowsCollections && count > FEW_BUCKETS && this.remains.hasPlaceFor(view)) || !this.isWhole(view);
   }
 
   private markedWithout({ bytes, keyStart, keyEnd }: RecordView): MarkedCounts {
@@ -202,43 +252,21 @@ export class Values {
     return countedAnew(this.markedKeys, bytes.subarray(keyStart, keyEnd), -1);
   }
 
-  /** The buckets of the hash belong to no key any more. Its head may be in the way of a new value: it is another record from now on. */
-  private leaveRemains(tag: number, location: Location, view: RecordView): number {
-    const { sizeBytes, expiresAtMs, version } = view;
-    const [key, value] = [view.key().slice(), view.value().slice()];
-    const storedBytes = sizeBytes + decodeHashHead(view).storedBytes;
-    const isCounted = !this.store.isFlushed(view);
-    const size = recordBytes(RECORD_REMAINS, key.length, value.length, true);
-    const segment = this.placement.place('write', size);
-    const to = this.store.append(segment, RECORD_REMAINS, key, value, version, LONG_OVER_MS, 0, size);
-    this.refs.clear();
-    this.refs.add(tag, location, sizeBytes);
-    this.commands.put(to, tag, this.refs);
-    if (!isCounted) return sizeBytes;
-    this.keyTotal = Math.max(0, this.keyTotal - 1);
-    if (key[0] === MARK_BYTE) this.markedKeys = countedAnew(this.markedKeys, key, -1);
-    if (expiresAtMs > 0) this.expiringBytesTotal -= storedBytes;
-    return sizeBytes;
-  }
-
   /**
    * Ends those fragments of the large value whose head is `view` that are here; without them it does not exist, and the head only waits
    * for the others. Returns the bytes that are dead now.
    */
-  removeFragments(tag: number, view: RecordView, reason: RemoveReason): number {
-    const key = view.key();
-    const { version } = decodeHeadValue(view);
+  removeFragments(view: RecordView, reason: RemoveReason): number {
+    const records = recordsUnder(this.store, view);
     this.refs.clear();
-    for (const number of numbersUnder(view)) {
-      const location = this.store.findFragment(key, tag, version, number);
-      if (location === 0) continue;
-      this.refs.add(this.store.hash.fragmentTag(tag, version, number), location, this.store.found.sizeBytes);
+    for (const number of records.all()) {
+      const location = records.find(number);
+      if (location !== 0) this.refs.add(records.tagOf(number), location, this.store.found.sizeBytes);
     }
     if (this.refs.count === 0) return 0;
     const bytes = this.refs.totalBytes();
     this.commands.remove(this.refs, reason);
-    const isCounted = view.kind !== RECORD_REMAINS && !this.store.isFlushed(view);
-    if (view.expiresAtMs > 0 && isCounted) this.expiringBytesTotal -= bytes;
+    if (view.expiresAtMs > 0 && !this.store.isFlushed(view)) this.expiringBytesTotal -= bytes;
     return bytes;
   }
 
@@ -313,10 +341,10 @@ export class Values {
     return view.kind === RECORD_PACKED ? packedLength(view.bytes, view.keyEnd) : view.valueBytes;
   }
 
-  /** Copies a large value, whose head is `view` under `tag`, to `target` from `at` on. */
-  copyFragments(tag: number, view: RecordView, target: Uint8Array, at: number): void {
+  /** Copies a large value, whose head is `view`, to `target` from `at` on. */
+  copyFragments(view: RecordView, target: Uint8Array, at: number): void {
     let cursor = at;
-    this.eachFragment(tag, view, () => {
+    this.eachFragment(view, () => {
       const piece = this.store.found.value();
       copyBytes(piece, target, cursor);
       cursor += piece.length;
@@ -324,25 +352,22 @@ export class Values {
   }
 
   /** Calls `visit` with the location of each fragment in order, with the fragment in `store.found`. */
-  eachFragment(tag: number, head: RecordView, visit: (location: Location) => void): void {
-    const key = head.key();
-    const { version } = decodeHeadValue(head);
-    for (const number of numbersUnder(head)) visit(this.fragmentAt(key, tag, version, number));
-  }
-
-  private collectFragments(tag: number, head: RecordView, refs: RecordRefs): void {
-    const key = head.key();
-    const { version } = decodeHeadValue(head);
-    for (const number of numbersUnder(head)) this.collectFragment(key, tag, version, number, refs);
-  }
-
-  private collectFragment(key: Uint8Array, tag: number, version: number, number: number, refs: RecordRefs): void {
-    const location = this.store.findFragment(key, tag, version, number);
-    if (location === 0) {
-      assert(this.store.unsettled === 0, 'every fragment of a value that is ended is here, or was lost');
-      return;
+  eachFragment(head: RecordView, visit: (location: Location) => void): void {
+    const records = recordsUnder(this.store, head);
+    for (const number of records.withContent()) {
+      const location = records.find(number);
+      assert(location !== 0, 'every fragment of a value is in the index');
+      visit(location);
     }
-    refs.add(this.store.hash.fragmentTag(tag, version, number), location, this.store.found.sizeBytes);
+  }
+
+  private collectFragments(head: RecordView, refs: RecordRefs): void {
+    const records = recordsUnder(this.store, head);
+    for (const number of records.all()) {
+      const location = records.find(number);
+      if (location !== 0) refs.add(records.tagOf(number), location, this.store.found.sizeBytes);
+      else assert(this.store.unsettled === 0, 'every fragment of a value that is ended is here, or was lost');
+    }
   }
 
   private fragmentAt(key: Uint8Array, tag: number, version: number, number: number): Location {
@@ -449,7 +474,7 @@ export class StoredEntry {
   /** Copies the value to `target`, which has room, from `at` on. */
   copyValue(target: Uint8Array, at: number): void {
     const { record } = this;
-    if (isHead(record.kind)) this.values.copyFragments(this.tag, record, target, at);
+    if (isHead(record.kind)) this.values.copyFragments(record, target, at);
     else target.set(this.value(), at);
     this.reread();
   }
@@ -466,7 +491,7 @@ export class StoredEntry {
       parts.push(this.store.found.value());
       unpins.push(this.store.table.get(segmentOf(location)).pin());
     };
-    if (isHead(this.record.kind)) this.values.eachFragment(this.tag, this.record, keep);
+    if (isHead(this.record.kind)) this.values.eachFragment(this.record, keep);
     else keep(this.location);
     this.reread();
     const { valueBytes: bytes } = this;

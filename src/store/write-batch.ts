@@ -2,7 +2,7 @@
  * A batch of writes as the data of one log entry: the unit in which the router proposes and the store applies.
  *
  *   batch   := ENTRY_KIND.writes format(1 byte) timeMs(varint) rules count(varint) mark(varint)* count(varint) write*
- *   rules   := 0(1 byte) | 1(1 byte) maxBytes(varint, 0: no cap) policy(1 byte)
+ *   rules   := 0(1 byte) | (1 | 2)(1 byte) maxBytes(varint, 0: no cap) policy(1 byte)        2: `knowsCollections`
  *   write   := kind(1 byte) fields
  *
  * `timeMs` is the proposing leader's clock; time to live counts from it (docs/raft.md). An empty batch only
@@ -28,6 +28,8 @@ const KIND = { piece: 7, finish: 8, drop: 9, repack: 18 } as const;
 const POLICY = { noeviction: 0, lru: 1, ttl: 2 } as const;
 /** From cluster version 4 on. */
 const LRU_KEEPS_LARGE = 3;
+/** From cluster version 5 on. */
+const KNOWS_COLLECTIONS = 2;
 
 export interface WriteBatch {
   readonly timeMs: number;
@@ -158,7 +160,7 @@ function decodeLogged(reader: ByteReader): LoggedWrite {
 }
 
 function encodeRules(writer: ByteWriter, rules: MemoryRules | undefined): void {
-  writer.uint8(rules === undefined ? 0 : 1);
+  writer.uint8(rules === undefined ? 0 : rules.knowsCollections === true ? KNOWS_COLLECTIONS : 1);
   if (rules === undefined) return;
   writer
     .varint(rules.maxBytes === Infinity ? 0 : rules.maxBytes)
@@ -166,7 +168,12 @@ function encodeRules(writer: ByteWriter, rules: MemoryRules | undefined): void {
 }
 
 function decodeRules(reader: ByteReader): MemoryRules | undefined {
-  if (reader.uint8() === 0) return undefined;
+  const form = reader.uint8();
+  if (form === 0) return undefined;
+  return form === KNOWS_COLLECTIONS ? { ...decodeCap(reader), knowsCollections: true } : decodeCap(reader);
+}
+
+function decodeCap(reader: ByteReader): MemoryRules {
   const told = reader.varint();
   const maxBytes = told === 0 ? Infinity : told;
   const kind = reader.uint8();

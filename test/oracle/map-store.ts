@@ -338,6 +338,8 @@ export class MapStore implements KvStore {
     } else if (change.type === 'remove') {
       for (const field of change.names) if (fields.delete(toLatin1(field))) count++;
       isChanged = count > 0;
+    } else if (change.type === 'edit' || change.type === 'take-over') {
+      throw new Error('no client asks for what comes of drafts');
     } else {
       const text = toLatin1(change.name);
       const content = fields.get(text);

@@ -151,7 +151,8 @@ export class SimClient {
     if (twinsPercent > 0 && this.words.chance(twinsPercent, 100)) await this.performTwins();
     else if (makersPercent > 0 && this.words.chance(makersPercent, 100)) await this.performMaking();
     else if (hashesPercent > 0 && this.words.chance(hashesPercent, 100)) {
-      await this.performHash(this.world.hashes.next(this.words), 0);
+      const { hashes, largeCollections } = this.world;
+      await this.performHash((this.words.chance(1, 5) ? largeCollections : hashes).next(this.words), 0);
     } else if (databasesPercent > 0 && this.words.chance(databasesPercent, 100)) await this.performDatabases();
     else if (this.prng.chance(expiringPercent, 100)) await this.performExpiring();
     else await this.perform(this.drawOperation(), maxRetries);
@@ -162,7 +163,10 @@ export class SimClient {
     const { history, time, trace } = this.world;
     const handles = calls.map((call) => history.invoke(this.host, call, time.nowMs));
     trace.record(time.nowMs, this.host, asked.type, Buffer.from(asked.key).toString('latin1'), handles[0]?.id ?? '');
-    const { request, meaning } = maybeAlone(asked, this.words);
+    const { request, meaning } =
+      asked.type === 'transaction'
+        ? { request: asked, meaning: (reply: KvReply) => reply }
+        : maybeAlone(asked, this.words);
     const reply = await this.tryUntilDone(request, maxRetries);
     const outcome = reply instanceof DcacheError ? reply : meaning(reply);
     onReply(outcome);

@@ -14,6 +14,7 @@ import { valuesIn } from '../../src/store/hashes/hash-answers.js';
 import { ALWAYS, FOREVER, type HashChange, type KeyRequest, type KvReply } from '../../src/store/requests.js';
 import type { KvInput, KvResult } from '../checker/kv-model.js';
 import type { Reach } from './reach.js';
+import type { ScriptedTransaction } from '../../src/store/scripts.js';
 
 const HASHES = ['h0', 'h1'];
 const FIELDS = ['f0', 'f1', 'f2', 'f3', 'f4', 'f5'];
@@ -33,7 +34,7 @@ export interface HashCall {
 }
 
 export interface HashWork {
-  readonly request: KeyRequest;
+  readonly request: KeyRequest | ScriptedTransaction;
   readonly calls: readonly HashCall[];
   readonly onReply: (reply: KvReply | DcacheError) => void;
 }

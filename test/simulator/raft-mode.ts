@@ -32,6 +32,7 @@ import { simCompression } from './sim-compression.js';
 import { SimSnapshotFiles } from './snapshot-files.js';
 import type { World } from './world.js';
 import { SIM_PIECES } from './piece-sizes.js';
+import { leftoversIn } from '../support/leftovers.js';
 
 /** The state machine of the node, watched. */
 class WatchedStateMachine extends StateMachine {
@@ -192,6 +193,9 @@ export class RaftMode implements SimMode {
     }
     for (const [host, { stateMachine }] of this.planes) {
       world.invariants.compareState(host, stateMachine.appliedIndex, stateMachine.store.stateHash());
+      const { store } = stateMachine;
+      const left = store instanceof SegmentKvStore ? leftoversIn(store.segmentStore) : undefined;
+      if (left !== undefined) return `I26: ${left}`;
     }
     return undefined;
   }

@@ -10,6 +10,7 @@ const IN_ANY_MODE = [
   'computed values that came too late',
   'users changed',
   'hashes of several buckets read',
+  'large collections changed or ended',
   'scripts carried out',
   'keys moved between databases',
   'queues found linearizable',

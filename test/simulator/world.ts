@@ -16,6 +16,7 @@ import { ExpiryWatch } from './expiry-watch.js';
 import { QueueClients } from './queues/queue-clients.js';
 import { TwinWatch } from './twins.js';
 import { HashWorkload } from './hashes.js';
+import { LargeCollections } from './large-collections.js';
 import { FaultCounts } from './fault-counts.js';
 import { Invariants, KEEPS_TO_ITSELF } from './invariants.js';
 import type { Life, LifeWorld } from './life.js';
@@ -63,6 +64,7 @@ export class World implements LifeWorld {
   readonly makers: MakerWatch;
   readonly hashes: HashWorkload;
   readonly queue: QueueClients;
+  readonly largeCollections: LargeCollections;
   readonly databases: DatabaseWatch;
   readonly expiry = new ExpiryWatch((invariant, details) => this.invariants.fail(invariant, details));
   readonly users = new UserWatch((invariant, details) => this.invariants.fail(invariant, details));
@@ -106,6 +108,7 @@ export class World implements LifeWorld {
     this.makers = new MakerWatch(this.reach, fail);
     this.hashes = new HashWorkload(this.reach, fail);
     this.queue = new QueueClients(this, new Prng(seed ^ 0x11575));
+    this.largeCollections = new LargeCollections(this.reach, fail);
     this.mode = ecc === undefined ? new RaftMode(this) : new EccMode(this, ecc);
     this.nodes = defaultFounders(parameters.nodes).map(({ nodeId }) => {
       const prng = this.prng.fork();

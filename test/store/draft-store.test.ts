@@ -1,4 +1,4 @@
-/** A draft of hashes, which copies only the fields that are asked for, does to the keys what was done to it. */
+/** A draft of hashes, which reads only the fields that are asked for, does to the keys what was done to it. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { DraftStore } from '../../src/store/draft-store.js';
@@ -33,10 +33,10 @@ function told(reply: KeyReply, request: KeyRequest): unknown {
   return [...value].sort((a, b) => a - b);
 }
 
-const stateOf = (store: SegmentKvStore): unknown => {
-  const inspected = store.read({ type: 'inspect', key: KEY }, NOW_MS);
+const stateOf = (store: SegmentKvStore, key = KEY): unknown => {
+  const inspected = store.read({ type: 'inspect', key }, NOW_MS);
   const { version: _any, ...state } = { version: 0, ...inspected };
-  const reply = store.read({ type: 'get', key: KEY, hash: { type: 'all' } }, NOW_MS);
+  const reply = store.read({ type: 'get', key, hash: { type: 'all' } }, NOW_MS);
   if (reply.type !== 'get' || reply.value === null) return [state, reply.type];
   return [
     state,
@@ -73,7 +73,7 @@ test('whatever is asked, the draft answers as the store would, and leaves the sa
           const answer = isWrite(request) ? expected.apply(request) : expected.read(request, NOW_MS);
           expect(told(draft.carryOut(request), request)).toEqual(told(answer as KeyReply, request));
         }
-        const changes = draft.takeChanges();
+        const changes = draft.changes();
         if (changes.length > 0) {
           const reply = store.apply({ type: 'transaction', key: KEY, unchanged: draft.seen, requests: changes });
           expect(reply).toMatchObject({ type: 'transaction', replies: expect.any(Array) as unknown });
@@ -83,4 +83,50 @@ test('whatever is asked, the draft answers as the store would, and leaves the sa
     ),
     { numRuns: runs(500) },
   );
+});
+
+test('collections that change, end and take the names of each other are left as the store would have them', () => {
+  const keys = ['h', 'other', 'third'].map(bytes);
+  const key = fc.constantFrom(...keys);
+  const fields = Array.from({ length: 8 }, (_, i) => ({ name: bytes(`large ${i}`), value: new Uint8Array(300) }));
+  const before = keys.map((each, i): KeyRequest => ({
+    type: 'change-hash',
+    key: each,
+    change: { type: 'set', fields: fields.slice(3 * i) },
+  }));
+  const steps = fc.array(fc.tuple(key, fc.oneof(key, someRequest)), { maxLength: 10 });
+  fc.assert(
+    fc.property(steps, fc.boolean(), (all, knowsCollections) => {
+      const [expected, store] = [newStore(before), newStore(before)];
+      const draft = new DraftStore();
+      draft.begin((request) => store.read(request, NOW_MS), NOW_MS, knowsCollections);
+      for (const [to, step] of all) {
+        const renames = step instanceof Uint8Array;
+        if (renames && (step === to || !('fieldCount' in draft.carryOut({ type: 'inspect', key: step })))) continue;
+        const request: KeyRequest = renames
+          ? { type: 'change-hash', key: to, change: { type: 'take-over', from: step } }
+          : { ...step, key: to };
+        draft.carryOut(request);
+        if (isWrite(request)) expected.apply(request);
+      }
+      store.apply({ type: 'transaction', key: KEY, unchanged: draft.seen, requests: draft.changes() });
+      for (const each of keys) expect(stateOf(store, each)).toEqual(stateOf(expected, each));
+    }),
+    { numRuns: runs(300) },
+  );
+});
+
+test('a field that changes again and again is written once', () => {
+  const setting = (value: string): KeyRequest => {
+    return {
+      type: 'change-hash',
+      key: KEY,
+      change: { type: 'set', fields: [{ name: KEY, value: bytes(value) }], of: 'hash' },
+    };
+  };
+  const store = newStore([setting('first')]);
+  const draft = new DraftStore();
+  draft.begin((request) => store.read(request, NOW_MS), NOW_MS);
+  for (let i = 1; i <= 100; i++) draft.carryOut(setting(`${i}`));
+  expect(draft.changes()).toEqual([setting('100')]);
 });

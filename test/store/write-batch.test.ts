@@ -17,6 +17,7 @@ const someBatch = fc.record({
         policy: fc.constantFrom(...POLICIES),
       }),
       fc.constant({ maxBytes: 1_000_000, policy: 'lru', keepsLarge: true } as const),
+      fc.constant({ maxBytes: Infinity, policy: 'ttl', knowsCollections: true } as const),
     ),
     { nil: undefined },
   ),

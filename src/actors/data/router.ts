@@ -8,7 +8,7 @@
 import { assertNever } from '../../base/assert.js';
 import { asDcacheError, DcacheError } from '../../base/errors.js';
 import type { Logger } from '../../base/log.js';
-import { KEEPS_LARGE_CLUSTER_VERSION } from '../../cluster/cluster-version.js';
+import { COLLECTIONS_CLUSTER_VERSION, KEEPS_LARGE_CLUSTER_VERSION } from '../../cluster/cluster-version.js';
 import type { ClusterView } from '../../cluster/view.js';
 import type { Entry } from '../../raft/types.js';
 import { answerTo } from '../../service/ask.js';
@@ -127,6 +127,7 @@ export class Router extends RequestRouter<RouterParts> {
         engine,
         read: (read) => stateMachine.store.read(read, this.leaderTimeMs()),
         timeMs: () => this.leaderTimeMs(),
+        knowsCollections: () => stateMachine.store.memoryRules.knowsCollections === true,
         propose: (request, timeoutMs, caller) => {
           const pending = this.pending.accept(request, timeoutMs, false, caller);
           if (pending !== undefined) this.writes.addFirst(pending as PendingWrite);
@@ -414,8 +415,12 @@ export class Router extends RequestRouter<RouterParts> {
   /** For all replicas, as far as every release among them knows it. */
   private get memoryRules(): MemoryRules {
     const { memoryRules } = this.parts;
-    const isKnown = (this.view?.clusterVersion ?? 0) >= KEEPS_LARGE_CLUSTER_VERSION;
-    return isKnown && memoryRules.policy === 'lru' ? { ...memoryRules, keepsLarge: true } : memoryRules;
+    const version = this.view?.clusterVersion ?? 0;
+    return {
+      ...memoryRules,
+      ...(version >= KEEPS_LARGE_CLUSTER_VERSION && memoryRules.policy === 'lru' && { keepsLarge: true }),
+      ...(version >= COLLECTIONS_CLUSTER_VERSION && { knowsCollections: true }),
+    };
   }
 
   private leaderTimeMs(): number {

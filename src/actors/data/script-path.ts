@@ -12,7 +12,6 @@ import type { ReadKey } from '../../store/draft-store.js';
 import {
   type Caller,
   type KeyEvent,
-  type KeyRequest,
   type KvReply,
   type KvRequest,
   requestBytes,
@@ -27,6 +26,8 @@ export interface ScriptPathParts {
   readonly read: ReadKey;
   /** The leader's word for what time it is. */
   readonly timeMs: () => number;
+  /** As the store's `MemoryRules` say. */
+  knowsCollections(): boolean;
   /** Ahead of the writes that wait to be proposed. */
   propose(request: KvRequest, timeoutMs: number, caller: Caller): void;
 }
@@ -104,9 +105,8 @@ export class ScriptPath {
 
   private runTogether({ keys, scripts }: Group): void {
     const { engine, read, timeMs } = this.parts;
-    engine.begin(read, timeMs());
+    engine.begin(read, timeMs(), undefined, this.parts.knowsCollections());
     const answers: KvReply[] = [];
-    const requests: KeyRequest[] = [];
     const events: KeyEvent[] = [];
     for (const [place, pending] of scripts.entries()) {
       const answer = engine.run(pending.request.script, pending.request.requests);
@@ -116,12 +116,11 @@ export class ScriptPath {
         return this.runTogether({ keys, scripts: scripts.toSpliced(place, 1) });
       }
       answers.push(reply);
-      requests.push(...answer.requests);
       for (const event of answer.events ?? []) events.push(event);
     }
     const { key } = scripts[0]?.request ?? {};
     if (key === undefined) return;
-    const request = { type: 'transaction', key, events, unchanged: engine.seen, requests } as const;
+    const request = { type: 'transaction', key, events, unchanged: engine.seen, requests: engine.changes() } as const;
     if (scripts.length > 1 && requestBytes(request) > LIMITS.maxTransactionBytes) {
       const half = scripts.length >> 1;
       this.waiting.unshift(...scripts.slice(half));

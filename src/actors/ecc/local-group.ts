@@ -5,7 +5,7 @@
 import { assertNever } from '../../base/assert.js';
 import type { Logger } from '../../base/log.js';
 import type { Group, GroupMember } from '../../cluster/cluster-map.js';
-import { FLUSH_CLUSTER_VERSION } from '../../cluster/cluster-version.js';
+import { COLLECTIONS_CLUSTER_VERSION, FLUSH_CLUSTER_VERSION } from '../../cluster/cluster-version.js';
 import type { DataMessage, Effect, ShardRequest } from '../../replication/messages.js';
 import { Recovery } from '../recovery.js';
 import { PacedClock } from '../runtime/scheduler.js';
@@ -159,6 +159,7 @@ export class LocalGroup {
     return new PartitionService({
       ...{ position, primary, lease, scheduler, slices, pieceSizes, logger, wallMs },
       endsKeysAtOnce: () => this.parts.clusterVersion() >= FLUSH_CLUSTER_VERSION,
+      knowsCollections: () => this.parts.clusterVersion() >= COLLECTIONS_CLUSTER_VERSION,
       repacking: this.parts.newRepacking(),
       pack: (write) => this.parts.pack(write),
       packValue: (key, value) => this.parts.packValue(key, value),

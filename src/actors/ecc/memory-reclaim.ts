@@ -10,6 +10,7 @@
  * could go on for long. If those whom a full node calls on get nothing free for a while, it tells everybody.
  */
 import type { NodeMemory } from '../../replication/node-memory.js';
+import { AFTER_ALL_OTHERS } from '../../store/lasting-segments.js';
 import type { PartitionUpkeep } from './partition-upkeep.js';
 import type { LedPartition } from './replica.js';
 
@@ -70,7 +71,7 @@ export class MemoryReclaim {
     // All partitions open segments by turns: what was last used within one round counts as equally cold, and so does what has to go in any case.
     const coldestAt = Math.min(...services.map(({ primary }) => primary.store.coldestAt));
     const coldUntil = coldestAt + services.length + memory.missingBytes / memory.unitBytes;
-    memory.evictedAt = coldestAt;
+    memory.evictedAt = coldestAt < AFTER_ALL_OTHERS ? coldestAt : coldestAt - AFTER_ALL_OTHERS;
     for (let step = 0; step < services.length && step < MAX_STEPS; step++) {
       const service = services[this.turn++ % services.length];
       if (service === undefined) continue;

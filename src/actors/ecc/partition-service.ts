@@ -14,7 +14,7 @@
  * everything that has is committed and answered.
  */
 import { MalformedBytes } from '../../base/byte-reader.js';
-import { type ByteSlab, toLatin1 } from '../../base/bytes.js';
+import { bytesEqual, type ByteSlab } from '../../base/bytes.js';
 import { asDcacheError, DcacheError } from '../../base/errors.js';
 import type { Logger } from '../../base/log.js';
 import { ALL_DATABASES } from '../../store/databases.js';
@@ -75,6 +75,8 @@ export interface PartitionServiceParts {
   readonly slices: Slices;
   /** Whether all members know the entry that ends all keys. */
   endsKeysAtOnce(): boolean;
+  /** Whether they know collections of any size. */
+  knowsCollections(): boolean;
   /** How large values are cut; by LIMITS if left out. */
   readonly pieceSizes?: PieceSizes | undefined;
   readonly logger: Logger;
@@ -107,6 +109,9 @@ const FLUSH_KEYS = 256;
 /** Cleaning for every chunk of a flush. */
 const FLUSH_CLEANING_BYTES = 256 * 1024;
 
+/** A script that has missed so many parts of one key does more than go down its pages: all of the key is fetched. */
+const PARTS_BEFORE_WHOLE = 8;
+
 export class PartitionService {
   private readonly parts: PartitionServiceParts;
   private readonly admission: Admission;
@@ -118,7 +123,7 @@ export class PartitionService {
   private waiting: Waiting[] = [];
   /** Numbers of segments that were rebuilt for a request. */
   private readonly fetched = new WeakMap<PendingRequest, readonly number[]>();
-  /** Keys of which scripts have needed what was not at hand. */
+  /** What scripts have needed that was not at hand. */
   private readonly keysNeeded = new WeakMap<PendingRequest, readonly KeyRequest[]>();
   /** Flushes that have removed something and go on. */
   private flushes: PendingRequest[] = [];
@@ -271,6 +276,7 @@ export class PartitionService {
 
   private decide(pending: PendingRequest, request: KeyedRequest): void {
     const { primary, decisions, wallMs } = this.parts;
+    this.learnVersion();
     const needed = decisions.segmentsNeeded(request);
     if (needed.length > 0) {
       // Those of before are held on to: with a large value's key at hand, its fragments are asked for, and both have to be here at once.
@@ -280,9 +286,7 @@ export class PartitionService {
     }
     const { store } = primary;
     const nowMs = wallMs();
-    if (isScripted(request)) {
-      return this.runScript(pending, request, nowMs);
-    }
+    if (isScripted(pending.request)) return this.runScript(pending, pending.request, nowMs);
     if (isWrite(request)) {
       const { timeoutMs } = pending;
       const whole = this.uploads.asSet(pending, request, nowMs);
@@ -316,24 +320,20 @@ export class PartitionService {
   }
 
   /**
-   * A script reads what it needs of its keys, so that a large one costs no more than a small one. If that is not at hand, all of the key is fetched before
-   * it runs again, whether it was declared or built.
+   * A script reads what it needs of its keys, so that a large one costs no more than a small one. What was not at hand is fetched before it runs
+   * again, whether its key was declared or built.
    */
   private withKeysNeeded(pending: PendingRequest): KvRequest {
     const { request } = pending;
     if (!isScripted(request)) return request;
-    const needed = new Map((this.keysNeeded.get(pending) ?? []).map((get) => [toLatin1(get.key), get]));
-    const declared = request.requests.map(({ key }): KeyRequest => {
-      const name = toLatin1(key);
-      const whole = needed.get(name);
-      needed.delete(name);
-      return whole ?? { type: 'inspect', key };
-    });
-    return { ...request, requests: [...declared, ...needed.values()] };
+    const declared = request.requests.map(({ key }): KeyRequest => ({ type: 'inspect', key }));
+    return { ...request, requests: [...declared, ...(this.keysNeeded.get(pending) ?? [])] };
   }
 
-  private fetchKey(pending: PendingRequest, key: Uint8Array): void {
-    this.keysNeeded.set(pending, [...(this.keysNeeded.get(pending) ?? []), asWhole(key)]);
+  private fetchPart(pending: PendingRequest, part: KeyRequest): void {
+    const before = this.keysNeeded.get(pending) ?? [];
+    const readsMuch = before.filter(({ key }) => bytesEqual(key, part.key)).length === PARTS_BEFORE_WHOLE;
+    this.keysNeeded.set(pending, [...before, part, ...(readsMuch ? [asWhole(part.key)] : [])]);
     this.attempt(pending);
   }
 
@@ -341,26 +341,27 @@ export class PartitionService {
   private runScript(pending: PendingRequest, request: ScriptedTransaction, nowMs: number): void {
     const { decisions, scripts } = this.parts;
     if (scripts === undefined) return pending.failed(noScripts());
-    const lost = request.requests.filter((part) => decisions.isAboutLost(part));
+    const lost = (this.keysNeeded.get(pending) ?? []).filter((part) => decisions.isAboutLost(part));
     if (lost.length > 0) this.change(() => lost.forEach((part) => decisions.removeIfOver(part, nowMs)));
     const isHere: BuiltKeys = (key) => slotOf(key) === slotOf(request.key);
     const read: ReadKey = (part) => {
-      if (decisions.segmentsNeeded(part).length > 0 || decisions.isAboutLost(part)) throw new KeyNeeded(part.key);
+      if (decisions.segmentsNeeded(part).length > 0 || decisions.isAboutLost(part)) throw new KeyNeeded(part.key, part);
       return decisions.read(part, nowMs);
     };
-    scripts.begin(read, nowMs, isHere);
+    scripts.begin(read, nowMs, isHere, this.parts.knowsCollections());
     let answer: ScriptAnswer;
     try {
       answer = scripts.run(request.script, request.requests);
     } catch (error) {
       if (!(error instanceof KeyNeeded)) throw error;
-      return this.fetchKey(pending, error.key);
+      return this.fetchPart(pending, error.part);
     }
-    const { told, requests, events = [], isStopped } = answer;
+    const { told, events = [], isStopped } = answer;
     const done: KvReply = { type: 'transaction', replies: [], told };
     if (isStopped) return pending.done(done);
+    const requests = scripts.changes();
     const missing = requests.find((part) => decisions.segmentsNeeded(part).length > 0);
-    if (missing !== undefined) return this.fetchKey(pending, missing.key);
+    if (missing !== undefined) return this.fetchPart(pending, missing);
     const write = { type: 'transaction', key: request.key, unchanged: scripts.seen, requests, events } as const;
     this.carryOutScript(pending, write, done, nowMs);
   }
@@ -475,7 +476,12 @@ export class PartitionService {
     else pending.failed(lostPrimaryship());
   }
 
+  private learnVersion(): void {
+    this.parts.primary.store.cap.knowsCollections ||= this.parts.knowsCollections();
+  }
+
   private change<Result>(work: () => Result, isOneStep = false): { readonly result: Result; readonly index: number } {
+    this.learnVersion();
     const { primary } = this.parts;
     primary.store.values.news = this.news;
     const changed = primary.change(work, isOneStep);
@@ -550,9 +556,8 @@ export class PartitionService {
   }
 }
 
-/** A copy: the script's own bytes are gone when it runs again. */
 function asWhole(key: Uint8Array): KeyRequest {
-  return { type: 'get', key: new Uint8Array(key), hash: { type: 'any' } };
+  return { type: 'get', key, hash: { type: 'any' } };
 }
 
 /** The one that a flush is about. */

@@ -83,6 +83,10 @@ function* go({ from, to, moves, replaces, tell }: Transfer): Course {
   if (!source.found) return tell('missing');
   if (from.equals(to)) return tell(replaces ? 'done' : 'occupied');
   if (!replaces && (yield* asked({ type: 'inspect', key: to })).found) return tell('occupied');
+  if (moves && source.fieldCount !== undefined) {
+    yield { type: 'change-hash', key: to, change: { type: 'take-over', from, of: source.of ?? 'hash' } };
+    return tell('done');
+  }
   const { value } = yield* asked({ type: 'get', key: from, hash: { type: 'any' } });
   if (value === null) return tell('missing');
   for (const request of writesOf(to, anyIn(value), lifetimeUntil(source.expiresAtMs))) yield request;

@@ -2,7 +2,7 @@
 import { concatBytes, EMPTY_BYTES } from '../../base/bytes.js';
 import { LIMITS } from '../../base/limits.js';
 import { checkKey, checkValueBytes, checkWhole, rejected, type Rejection } from '../requests.js';
-import type { KeyWriteCommand } from './command.js';
+import type { ValueWriteCommand } from './command.js';
 
 const KIND = { append: 5, overwrite: 13 } as const;
 
@@ -28,7 +28,7 @@ export const append = {
     writer.uint8(KIND.append).lengthAndBytes(key).lengthAndBytes(value);
   },
   decode: (reader) => ({ type: 'append', key: reader.lengthAndBytes(), value: reader.lengthAndBytes() }),
-} satisfies KeyWriteCommand<'append'>;
+} satisfies ValueWriteCommand<'append'>;
 
 export const overwrite = {
   kinds: [KIND.overwrite],
@@ -59,7 +59,7 @@ export const overwrite = {
     const offset = reader.varint();
     return { type: 'overwrite', key, offset, value: reader.lengthAndBytes() };
   },
-} satisfies KeyWriteCommand<'overwrite'>;
+} satisfies ValueWriteCommand<'overwrite'>;
 
 /** `before` with `patch` in it, from `offset` on; its own bytes. */
 export function overwritten(before: Uint8Array, offset: number, patch: Uint8Array): Uint8Array {

@@ -20,6 +20,8 @@ export const changeHash = {
   check(request) {
     const { key, change } = request;
     checkKey(key);
+    if (change.type === 'edit' || change.type === 'take-over')
+      throw invalid(`a change of the kind ${change.type} is not for clients`);
     if (change.type === 'increment' && !isInt64(change.delta)) throw invalid('the increment must fit 64 bits');
     if (change.type === 'add' && parseDecimal(change.delta) === undefined) {
       throw invalid(`the number to add is "${change.delta.slice(0, 40)}"; it must be a decimal number, like 0.5 or -2`);
@@ -33,6 +35,8 @@ export const changeHash = {
   writtenBytes: ({ change }) => changedBytes(change).reduce((sum, bytes) => sum + bytes, 0),
   answeredBytes: () => 0,
   decide(keys, { key, change }) {
+    if (change.type === 'take-over')
+      return { type: 'change-hash', count: 0, value: null, version: keys.renameHash(change.from, key) };
     const { result, version } = keys.editHash(
       key,
       changedBytes(change),
@@ -58,6 +62,10 @@ export function changedBytes(change: HashChange): readonly number[] {
       return change.fields.map(fieldBytes);
     case 'remove':
       return change.names.map(({ length }) => length);
+    case 'edit':
+      return [...change.fields.map(fieldBytes), ...change.names.map(({ length }) => length)];
+    case 'take-over':
+      return [];
     case 'increment':
     case 'add':
       return [change.name.length + SUM_BYTES];
@@ -67,6 +75,8 @@ export function changedBytes(change: HashChange): readonly number[] {
 /** Those that a change is about. */
 export function namesOf(change: HashChange): readonly Uint8Array[] {
   if (change.type === 'set') return change.fields.map(({ name }) => name);
+  if (change.type === 'edit') return [...change.fields.map(({ name }) => name), ...change.names];
+  if (change.type === 'take-over') return [];
   return change.type === 'remove' ? change.names : [change.name];
 }
 
@@ -75,7 +85,10 @@ interface Changed {
   readonly value: Uint8Array | null;
 }
 
-export function applyChange(draft: HashDraft, change: HashChange): Changed | Rejection {
+/** What a change needs of a collection. */
+export type ChangedFields = Pick<HashDraft, 'fieldCount' | 'get' | 'set' | 'delete'>;
+
+export function applyChange(draft: ChangedFields, change: HashChange): Changed | Rejection {
   let count = 0;
   switch (change.type) {
     case 'set':
@@ -83,6 +96,13 @@ export function applyChange(draft: HashDraft, change: HashChange): Changed | Rej
         if (change.onlyNew === true && draft.get(field.name) !== undefined) continue;
         if (draft.set(field)) count++;
       }
+      return { count, value: null };
+    case 'edit':
+      if (draft.fieldCount === 0) return { count, value: null };
+      for (const field of change.fields) draft.set(field);
+      for (const name of change.names) draft.delete(name);
+      return { count, value: null };
+    case 'take-over':
       return { count, value: null };
     case 'remove':
       for (const name of change.names) if (draft.delete(name)) count++;

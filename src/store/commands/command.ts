@@ -18,7 +18,7 @@ import type {
 import type { Collection } from '../collection.js';
 import type { HashDraft } from '../hashes/hash-draft.js';
 import type { SegmentStore } from '../segment-store.js';
-import type { FragmentRun } from '../values.js';
+import type { FragmentRun, StoredEntry } from '../values.js';
 import type { Present } from './write-options.js';
 
 /** Writes that may be part of a transaction. */
@@ -65,22 +65,35 @@ export interface ReadCommand<Request extends ReadRequest> extends Command<Reques
 export type KeyWriteCommand<Type extends SingleWrite> = KeyCommand<RequestOf<Type>> & WriteCommand<RequestOf<Type>>;
 export type KeyReadCommand<Type extends 'get' | 'inspect'> = KeyCommand<RequestOf<Type>> & ReadCommand<RequestOf<Type>>;
 
-/** What a command finds and changes (kv-decisions.ts). */
-export interface Keyspace {
-  /** The store now. Its `entry` is what `find` has found last. */
-  readonly segments: SegmentStore;
+/** One that needs no more of its key than a draft has. */
+export type ValueWriteCommand<Type extends SingleWrite> = KeyCommand<RequestOf<Type>> & {
+  decide(keys: ValueKeys, request: RequestOf<Type>): WriteReply;
+};
+
+/** What commands about strings and about keys as such find and change: of a store, or of a draft (drafts/drafted-key.ts). */
+export interface ValueKeys {
+  /** Its `entry` is what `find` has found last. */
+  readonly segments: Pick<SegmentStore, 'delete' | 'setExpiry' | 'dropRun'> & {
+    readonly entry: Pick<StoredEntry, 'value' | 'copyOfValue' | 'valueBytes'>;
+  };
   /** The store's clock. */
   readonly timeMs: number;
   /** What the key has now. */
   find(key: Uint8Array): Present | undefined;
   /** As `find`, for a command that looks at the value. Throws WRONG_TYPE if it is that of a hash. */
   findString(key: Uint8Array): Present | undefined;
-  /** A get has found the value that `segments.entry` describes. */
-  onHit(): void;
   /** Returns the version of the new value. @param isPacked as in a set */
   put(key: Uint8Array, value: Uint8Array, expiresAtMs: number, isPacked?: boolean): number;
   /** As `put`, of a value that has been written in fragments. */
   putRun(run: FragmentRun, expiresAtMs: number): number;
+}
+
+/** What any command finds and changes (kv-decisions.ts). */
+export interface Keyspace extends ValueKeys {
+  /** The store now. */
+  readonly segments: SegmentStore;
+  /** A get has found the value that `segments.entry` describes. */
+  onHit(): void;
   /**
    * Changes the hash of the key, or begins one (SegmentStore.editHash). `version`: that it has now, 0 if it does not exist.
    * @param changedBytes what the fields take that it is about. @param of which kind of collection it is; left out: a hash
@@ -91,6 +104,8 @@ export interface Keyspace {
     edit: (draft: HashDraft) => Result,
     of?: Collection,
   ): { readonly result: Result; readonly version: number };
+  /** As `SegmentStore.renameHash`. Returns the version that `to` has then, 0 if it does not exist. */
+  renameHash(from: Uint8Array, to: Uint8Array): number;
   /** What `work` throws as a refusal is returned as one. */
   attempt<Result>(work: () => Result): Result | Rejection;
   /** Where a write has to remove what is over, this does (I2). */

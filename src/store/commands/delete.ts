@@ -1,5 +1,5 @@
 import { checkKey } from '../requests.js';
-import type { KeyWriteCommand } from './command.js';
+import type { ValueWriteCommand } from './command.js';
 import { checkCondition, conditionHolds, decodeCondition, encodeCondition } from './write-options.js';
 
 /** `take`: the value is answered. */
@@ -33,4 +33,4 @@ export const deletion = {
       ? { type: 'delete', key, condition, returnOld: true }
       : { type: 'delete', key, condition };
   },
-} satisfies KeyWriteCommand<'delete'>;
+} satisfies ValueWriteCommand<'delete'>;

@@ -1,6 +1,6 @@
 import { MalformedBytes } from '../../base/byte-reader.js';
 import { checkKey, LIFETIME_CONDITIONS } from '../requests.js';
-import type { KeyWriteCommand, RequestOf } from './command.js';
+import type { ValueWriteCommand, RequestOf } from './command.js';
 import { checkLifetime, decodeLifetime, encodeLifetime, expiryOf, mayEndAt, storedExpiry } from './write-options.js';
 
 type Expire = RequestOf<'expire'>;
@@ -63,4 +63,4 @@ export const expire = {
       ...(returnsValue ? { returnValue: true } : {}),
     };
   },
-} satisfies KeyWriteCommand<'expire'>;
+} satisfies ValueWriteCommand<'expire'>;

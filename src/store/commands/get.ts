@@ -55,6 +55,10 @@ export const get = {
     const { collection, version } = entry;
     const wanted = hash && (hash.of ?? 'hash');
     if (hash?.type !== 'any' && collection !== wanted) return wrongType(collection);
+    if ((hash?.type === 'all' || hash?.type === 'any') && entry.valueBytes > LIMITS.maxValueBytes) {
+      const told = `the collection has ${entry.valueBytes} bytes, at most ${LIMITS.maxValueBytes} are read at once`;
+      return rejected('VALUE_TOO_LARGE', `${told}: ask for a part at a time, as HSCAN and LRANGE do`);
+    }
     keys.onHit();
     if (hash?.type === 'any') return { type: 'get', value: encodeAny(collection, entry.value()), version };
     if (hash !== undefined && hash.type !== 'all') return answerAbout(keys.segments.hashes.found(key), hash);

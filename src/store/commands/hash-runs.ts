@@ -4,8 +4,9 @@
  */
 import { toLatin1 } from '../../base/bytes.js';
 import { BucketMissing, type HashDraft, stepsFor } from '../hashes/hash-draft.js';
+import { decodeHashHead } from '../hashes/hash-head.js';
 import { bucketBytesFor, type HashCost, NO_COST } from '../hashes/hash-store.js';
-import { RECORD_BUCKET, recordBytes } from '../record.js';
+import { RECORD_BUCKET, RECORD_HASH_HEAD, recordBytes } from '../record.js';
 import type { HashChange, KeyReply, KeyRequest } from '../requests.js';
 import type { SegmentStore } from '../segment-store.js';
 import { applyChange, changedBytes } from './change-hash.js';
@@ -17,7 +18,7 @@ type ChangeHash = Extract<KeyRequest, { readonly type: 'change-hash' }>;
 function* runsOf(requests: readonly KeyRequest[]): Generator<KeyRequest | readonly [ChangeHash, ...ChangeHash[]]> {
   let run: [ChangeHash, ...ChangeHash[]] | undefined;
   for (const request of requests) {
-    const isChange = request.type === 'change-hash';
+    const isChange = request.type === 'change-hash' && request.change.type !== 'take-over';
     if (isChange && run !== undefined && isOfSame(run[0], request)) {
       run.push(request);
       continue;
@@ -87,6 +88,12 @@ export function costOfRuns(store: SegmentStore, requests: readonly KeyRequest[])
   let [bytes, records, grows] = [0, 0, false];
   for (const part of runsOf(requests)) {
     if (!isRun(part)) {
+      if (part.type === 'change-hash' && part.change.type === 'take-over') {
+        // A first record, as large as the changes before may have made it, and a signpost.
+        const keyBytes = part.key.length + homeOf(store, part.change.from).length;
+        bytes += 2 * recordBytes(RECORD_BUCKET, keyBytes, store.partition.table.layout.fragmentAboveBytes, true);
+        records += 2;
+      }
       // What comes next begins anew.
       if (part.type === 'delete' || part.type === 'set') drafts.set(toLatin1(part.key), draftOf(store, part.key, true));
       continue;
@@ -100,13 +107,20 @@ export function costOfRuns(store: SegmentStore, requests: readonly KeyRequest[])
     if (!tryOut(draft, steps, changes)) tryOut((draft = draftOf(store, key, true)), steps, changes);
     drafts.set(name, draft);
     const written = draft.touchedBuckets;
-    const empty = recordBytes(RECORD_BUCKET, key.length, 0, true);
+    const empty = recordBytes(RECORD_BUCKET, Math.max(key.length, homeOf(store, key).length), 0, true);
     // And the first record.
     bytes += draft.touchedBytes + (written + 2) * empty;
     records += written + 1;
     grows ||= draft.valueBytes > before;
   }
   return { bytes, records, grows };
+}
+
+/** The key that the buckets of a collection bear. */
+function homeOf(store: SegmentStore, key: Uint8Array): Uint8Array {
+  const { found } = store.partition;
+  const isLarge = store.lookUp(key, store.clockMs) === 'hit' && found.kind === RECORD_HASH_HEAD;
+  return (isLarge ? decodeHashHead(found).home : undefined) ?? key;
 }
 
 /** To try changes out on the hash that `key` has, or on none. @param isNew whatever there is */

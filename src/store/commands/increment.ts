@@ -2,7 +2,7 @@
 import { fromLatin1, toLatin1 } from '../../base/bytes.js';
 import { decodeInteger, encodeInteger, formatDecimal, isInt64, parseDecimal } from '../number-values.js';
 import { checkKey, invalid, rejected, type Rejection } from '../requests.js';
-import type { KeyWriteCommand } from './command.js';
+import type { ValueWriteCommand } from './command.js';
 
 const KIND = { increment: 4, add: 12 } as const;
 /** Digits of the longest 64-bit integer, with its sign. */
@@ -33,7 +33,7 @@ export const increment = {
     writer.uint8(KIND.increment).lengthAndBytes(key).int64(delta);
   },
   decode: (reader) => ({ type: 'increment', key: reader.lengthAndBytes(), delta: reader.int64() }),
-} satisfies KeyWriteCommand<'increment'>;
+} satisfies ValueWriteCommand<'increment'>;
 
 export const add = {
   kinds: [KIND.add],
@@ -56,7 +56,7 @@ export const add = {
     writer.uint8(KIND.add).lengthAndBytes(key).lengthAndBytes(fromLatin1(delta));
   },
   decode: (reader) => ({ type: 'add', key: reader.lengthAndBytes(), delta: toLatin1(reader.lengthAndBytes()) }),
-} satisfies KeyWriteCommand<'add'>;
+} satisfies ValueWriteCommand<'add'>;
 
 /** Whether a refused sum was refused for the value that is there, not for what it would have become. */
 export function isForNoNumber(message: string): boolean {

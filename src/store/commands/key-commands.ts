@@ -1,7 +1,14 @@
 /** The commands for one key: on their own, or as parts of a transaction. */
 import type { KeyRequest } from '../requests.js';
 import { append, overwrite } from './append.js';
-import { byKind, type KeyCommand, type KeyWriteCommand, type RequestOf, type SingleWrite } from './command.js';
+import {
+  byKind,
+  type KeyCommand,
+  type KeyWriteCommand,
+  type RequestOf,
+  type SingleWrite,
+  type ValueWriteCommand,
+} from './command.js';
 import { changeHash } from './change-hash.js';
 import { deletion } from './delete.js';
 import { expire } from './expire.js';
@@ -9,7 +16,7 @@ import { get, inspect } from './get.js';
 import { add, increment } from './increment.js';
 import { set } from './set.js';
 
-export const KEY_WRITES: { readonly [Type in SingleWrite]: KeyWriteCommand<Type> } = {
+export const VALUE_WRITES: { readonly [Type in Exclude<SingleWrite, 'change-hash'>]: ValueWriteCommand<Type> } = {
   set,
   delete: deletion,
   expire,
@@ -17,6 +24,10 @@ export const KEY_WRITES: { readonly [Type in SingleWrite]: KeyWriteCommand<Type>
   add,
   append,
   overwrite,
+};
+
+export const KEY_WRITES: { readonly [Type in SingleWrite]: KeyWriteCommand<Type> } = {
+  ...VALUE_WRITES,
   'change-hash': changeHash,
 };
 

@@ -1,7 +1,7 @@
 import { packedLength } from '../../compression/value-packer.js';
 import { checkKey, checkValueBytes } from '../requests.js';
 import type { FragmentRun } from '../values.js';
-import type { KeyWriteCommand } from './command.js';
+import type { ValueWriteCommand } from './command.js';
 import {
   checkCondition,
   checkLifetime,
@@ -61,4 +61,4 @@ export const set = {
     const set = { type: 'set', key, value, returnOld, lifetime, condition } as const;
     return kind === KIND.packed ? { ...set, isPacked: true } : set;
   },
-} satisfies KeyWriteCommand<'set'>;
+} satisfies ValueWriteCommand<'set'>;

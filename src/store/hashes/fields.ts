@@ -5,12 +5,16 @@
  *
  * Several of these one behind the other are one again. Their bytes are trusted: only this file writes them.
  */
+import { ByteSlab } from '../../base/bytes.js';
 import { copyBytes, varintBytes, writeVarint } from '../record.js';
 
 export interface Field {
   readonly name: Uint8Array;
   readonly value: Uint8Array;
 }
+
+/** Buckets that are changed are soon written, and dropped. */
+const SLAB = new ByteSlab();
 
 /** Goes from field to field. */
 export class FieldCursor {
@@ -104,10 +108,10 @@ export function fieldsIn(bytes: Uint8Array): Field[] {
   return fields;
 }
 
-/** `fields` without the bytes from `start` to `end`, and with `field`, if there is one, in their place. In memory of its own. */
+/** `fields` without the bytes from `start` to `end`, and with `field`, if there is one, in their place. The caller's. */
 export function replaced(fields: Uint8Array, start: number, end: number, field: Field | undefined): Uint8Array {
   const newBytes = field === undefined ? 0 : fieldBytes(field);
-  const bytes = new Uint8Array(fields.length - (end - start) + newBytes);
+  const bytes = SLAB.take(fields.length - (end - start) + newBytes);
   bytes.set(fields.subarray(0, start));
   if (field !== undefined) writeField(bytes, start, field);
   bytes.set(fields.subarray(end), start + newBytes);

@@ -8,8 +8,10 @@
  */
 import { ByteReader } from '../../base/byte-reader.js';
 import { ByteWriter } from '../../base/byte-writer.js';
+import { ByteSlab } from '../../base/bytes.js';
 import { LIMITS } from '../../base/limits.js';
 import { type Collection, collectionNumber, collectionOf } from '../collection.js';
+import { copyBytes, varintBytes, writeVarint } from '../record.js';
 import type { HashQuestion } from '../requests.js';
 import { bucketOf, scanPlaceOf, SCAN_END, stretchAt } from './buckets.js';
 import { type Field, FieldCursor, fieldsIn } from './fields.js';
@@ -22,14 +24,21 @@ export interface HashPage {
 
 /** What an answer takes beside its values, at most. */
 const ANSWER_BYTES = 16;
+/** Answers are soon dropped. */
+const SLAB = new ByteSlab();
 
 export function encodeValues(values: readonly (Uint8Array | undefined)[]): Uint8Array {
-  const writer = new ByteWriter(values.reduce((sum, value) => sum + (value?.length ?? 0) + 5, ANSWER_BYTES));
+  let bytes = 0;
+  for (const value of values) bytes += value === undefined ? 1 : varintBytes(value.length + 1) + value.length;
+  const answer = SLAB.take(bytes);
+  let at = 0;
   for (const value of values) {
-    writer.varint(value === undefined ? 0 : value.length + 1);
-    if (value !== undefined) writer.raw(value);
+    at = writeVarint(answer, at, value === undefined ? 0 : value.length + 1);
+    if (value === undefined) continue;
+    copyBytes(value, answer, at);
+    at += value.length;
   }
-  return writer.finish();
+  return answer;
 }
 
 /** The buckets that an answer is made of; of a page, the first, since it may end there. */
@@ -39,6 +48,8 @@ export function bucketsFor(hash: BucketSource & HashCounts, question: HashQuesti
       return new Set(question.names.map((name) => bucketOf(hash.tagOf(name), hash.buckets)));
     case 'all':
     case 'any':
+      // No answer holds more.
+      if (hash.valueBytes > LIMITS.maxValueBytes) return [];
       return Array.from({ length: hash.buckets }, (_, bucket) => bucket);
     case 'some':
       return [stretchAt(question.at, hash.buckets).bucket];
@@ -63,12 +74,14 @@ export function anyIn(answer: Uint8Array): { readonly of: Collection | undefined
 
 /** In the order of the names. Views. @param answer null: there is no such key */
 export function valuesIn(answer: Uint8Array | null, names: number): readonly (Uint8Array | null)[] {
-  if (answer === null) return Array.from({ length: names }, () => null);
+  const values = new Array<Uint8Array | null>(names).fill(null);
+  if (answer === null) return values;
   const reader = new ByteReader(answer);
-  return Array.from({ length: names }, () => {
+  for (let i = 0; i < names; i++) {
     const more = reader.varint();
-    return more === 0 ? null : reader.raw(more - 1);
-  });
+    if (more > 0) values[i] = reader.raw(more - 1);
+  }
+  return values;
 }
 
 /** @throws BucketMissing */
@@ -93,11 +106,11 @@ export function encodePage(hash: BucketSource & HashCounts, from: number, limit:
     }
     place = end;
   }
-  const fields = writer.written();
-  return new ByteWriter(fields.length + ANSWER_BYTES)
-    .varint(place >= SCAN_END ? 0 : place)
-    .raw(fields)
-    .finish();
+  return pageOf(place >= SCAN_END ? 0 : place, writer.written());
+}
+
+export function pageOf(next: number, fields: Uint8Array): Uint8Array {
+  return new ByteWriter(fields.length + ANSWER_BYTES).varint(next).raw(fields).finish();
 }
 
 /** Views. @param answer null: there is no such key */

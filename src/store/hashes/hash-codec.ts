@@ -7,7 +7,7 @@ import type { HashChange, HashQuestion } from '../requests.js';
 import type { Field } from './fields.js';
 
 /** In logs: none is ever changed, or given to another. */
-const CHANGE = { set: 1, 'set-new': 2, remove: 3, increment: 4, add: 5 } as const;
+const CHANGE = { set: 1, 'set-new': 2, remove: 3, increment: 4, add: 5, edit: 6, 'take-over': 7 } as const;
 const QUESTION = { fields: 1, all: 2, page: 3, any: 4, some: 5 } as const;
 
 /** Stands before what is about another collection than a hash: its number is added. */
@@ -31,8 +31,13 @@ export function encodeChange(writer: ByteWriter, change: HashChange): void {
   encodeOf(writer, change);
   switch (change.type) {
     case 'set':
-      writer.uint8(change.onlyNew === true ? CHANGE['set-new'] : CHANGE.set).varint(change.fields.length);
-      for (const { name, value } of change.fields) writer.lengthAndBytes(name).lengthAndBytes(value);
+      writer.uint8(change.onlyNew === true ? CHANGE['set-new'] : CHANGE.set);
+      return writeFields(writer, change.fields);
+    case 'edit':
+      writeFields(writer.uint8(CHANGE.edit), change.fields);
+      return writeNames(writer, change.names);
+    case 'take-over':
+      writer.uint8(CHANGE['take-over']).lengthAndBytes(change.from);
       return;
     case 'remove':
       writer.uint8(CHANGE.remove);
@@ -57,13 +62,13 @@ function decodeChangeOfHash(reader: ByteReader): HashChange {
   switch (kind) {
     case CHANGE.set:
     case CHANGE['set-new']: {
-      const fields: Field[] = [];
-      for (let left = reader.varint(); left > 0; left--) {
-        const name = reader.lengthAndBytes();
-        fields.push({ name, value: reader.lengthAndBytes() });
-      }
+      const fields = readFields(reader);
       return kind === CHANGE.set ? { type: 'set', fields } : { type: 'set', fields, onlyNew: true };
     }
+    case CHANGE.edit:
+      return { type: 'edit', fields: readFields(reader), names: readNames(reader) };
+    case CHANGE['take-over']:
+      return { type: 'take-over', from: reader.lengthAndBytes() };
     case CHANGE.remove:
       return { type: 'remove', names: readNames(reader) };
     case CHANGE.increment: {
@@ -112,6 +117,18 @@ function decodeQuestionOfHash(reader: ByteReader): HashQuestion {
     default:
       throw new MalformedBytes(`a question to a hash of unknown kind ${kind}`);
   }
+}
+
+function writeFields(writer: ByteWriter, fields: readonly Field[]): void {
+  writer.varint(fields.length);
+  for (const { name, value } of fields) writer.lengthAndBytes(name).lengthAndBytes(value);
+}
+
+function readFields(reader: ByteReader): readonly Field[] {
+  const fields: Field[] = [];
+  for (let left = reader.varint(); left > 0; left--)
+    fields.push({ name: reader.lengthAndBytes(), value: reader.lengthAndBytes() });
+  return fields;
 }
 
 function writeNames(writer: ByteWriter, names: readonly Uint8Array[]): void {

@@ -1,18 +1,19 @@
 /**
  * A hash while it is changed. Buckets are read as they are needed, and nothing of what is stored changes until all is written at once (hash-store.ts).
  *
- * Buckets keep to a size, whatever the number of fields, so that a field of a large hash costs at most about twice as much as one of a small hash. Of hashes with more than
- * a thousand buckets they are larger, in step with their number: to end the largest hash is to end some thousand records. A field that is itself larger
+ * Buckets keep to a size, whatever the number of fields, so that a field of a large hash costs at most about twice as much as one of a small hash. Before cluster version 5,
+ * where all of a hash ends in one entry of the log, they grow with their number. A field that is itself larger
  * than a bucket should be counts as one of that size, since splitting would not help.
  */
 import { EMPTY_BYTES } from '../../base/bytes.js';
+import { MAX_BUCKETS } from './bucket-records.js';
 import { bucketOf, parentOf } from './buckets.js';
 import { type Field, fieldBytes, FieldCursor, replaced } from './fields.js';
 
 /** For one field. */
 const MOST_BUCKETS = 8;
-/** From here on buckets grow with their number. */
-const SMALL_BUCKETS = 1024;
+/** Before cluster version 5, buckets grow with their number from here on. */
+export const SMALL_BUCKETS = 1024;
 
 export interface HashCounts {
   readonly buckets: number;
@@ -67,13 +68,15 @@ export class HashDraft implements HashCounts {
   private readonly source: BucketSource;
   private readonly bucketBytes: number;
   private stepsLeft: number;
+  private readonly smallBuckets: number;
   /** As they are now, in memory of their own. */
   private readonly changed = new Map<number, Uint8Array>();
   /** Buckets that have changed since `begin`. */
   private readonly touched = new Set<number>();
 
-  /** @param bucketBytes what a bucket should take. @param steps as `stepsFor` tells */
-  constructor(source: BucketSource & HashCounts, bucketBytes: number, steps: number) {
+  /** @param bucketBytes what a bucket should take. @param steps as `stepsFor` tells. @param smallBuckets from how many on they grow */
+  constructor(source: BucketSource & HashCounts, bucketBytes: number, steps: number, smallBuckets = Infinity) {
+    this.smallBuckets = smallBuckets;
     const { buckets, fieldCount, valueBytes, weight } = source;
     this.source = source;
     this.buckets = buckets;
@@ -170,13 +173,13 @@ export class HashDraft implements HashCounts {
   private adapt(): void {
     for (; this.stepsLeft > 0; this.stepsLeft--) {
       if (this.weight > (this.buckets + 1) * this.usualBytes) {
-        if (!this.split()) return;
+        if (this.buckets === MAX_BUCKETS || !this.split()) return;
       } else if (this.buckets === 1 || 2 * this.weight > this.buckets * this.usualBytes || !this.join()) return;
     }
   }
 
   private get usualBytes(): number {
-    return this.bucketBytes * Math.max(1, this.buckets / SMALL_BUCKETS);
+    return this.bucketBytes * Math.max(1, this.buckets / this.smallBuckets);
   }
 
   /** False if the bucket that is next is elsewhere. */

@@ -4,33 +4,36 @@
  * buckets are what fragments are to a large value.
  */
 import { assert } from '../../base/assert.js';
-import { EMPTY_BYTES } from '../../base/bytes.js';
+import { concatBytes, EMPTY_BYTES } from '../../base/bytes.js';
 import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import { type Collection, collectionNumber } from '../collection.js';
 import { HEAD_VALUE_BYTES } from '../fragments.js';
-import type { SegmentLayout } from '../layout.js';
+import type { Location, SegmentLayout } from '../layout.js';
 import type { LocationCommands } from '../location-commands.js';
+import type { MemoryCap } from '../memory-cap.js';
 import type { PartitionStore } from '../partition-store.js';
 import type { Placement } from '../placement.js';
-import {
-  copyBytes,
-  RECORD_BUCKET,
-  RECORD_HASH,
-  RECORD_HASH_HEAD,
-  recordBytes,
-  RecordRefs,
-  type RecordView,
-} from '../record.js';
+import { RECORD_BUCKET, RECORD_HASH, RECORD_HASH_HEAD, recordBytes, RecordRefs, RecordView } from '../record.js';
 import type { Room } from '../room.js';
 import type { Values } from '../values.js';
+import {
+  BucketRecords,
+  encodePieceCount,
+  LISTED_STEP,
+  MAX_PIECES,
+  numberOf,
+  pieceCountIn,
+  SIGNPOST,
+} from './bucket-records.js';
 import { FieldCursor } from './fields.js';
-import { type BucketSource, type HashCounts, HashDraft, weightOf } from './hash-draft.js';
-import { decodeHashHead, encodeHashHead, type HashHead, NO_PIECES, numbersOfBucket, PIECE_STEP } from './hash-head.js';
+import { type BucketSource, type HashCounts, HashDraft, SMALL_BUCKETS, weightOf } from './hash-draft.js';
+import { decodeHashHead, encodeHashHead, type HashHead, NO_PIECES } from './hash-head.js';
 
 export interface HashStoreParts {
   readonly partition: PartitionStore;
   readonly commands: LocationCommands;
+  readonly cap: MemoryCap;
   readonly placement: Placement;
   readonly room: Room;
   readonly values: Values;
@@ -58,20 +61,19 @@ export class StoredHash implements BucketSource, HashCounts {
   readonly valueBytes: number;
   readonly weight: number;
   private readonly partition: PartitionStore;
-  private readonly key: Uint8Array;
-  private readonly tag: number;
+  /** Undefined of a small one. */
+  readonly records: BucketRecords | undefined;
   /** Of a small one. */
   private readonly fields: Uint8Array;
 
   /** @param view the first record */
-  constructor(partition: PartitionStore, key: Uint8Array, tag: number, view: RecordView) {
+  constructor(partition: PartitionStore, key: Uint8Array, view: RecordView) {
     this.partition = partition;
-    this.key = key;
-    this.tag = tag;
     this.version = view.version;
     this.expiresAtMs = view.expiresAtMs;
     if (view.kind === RECORD_HASH_HEAD) {
       this.head = decodeHashHead(view);
+      this.records = new BucketRecords(partition, key, this.head);
       this.fields = EMPTY_BYTES;
       ({
         buckets: this.buckets,
@@ -112,46 +114,35 @@ export class StoredHash implements BucketSource, HashCounts {
 
   /** Whether a part of the bucket is nowhere. */
   hasLost(bucket: number): boolean {
-    const { partition, key, tag, head } = this;
-    if (head === undefined) return false;
-    return numbersOfBucket(head, bucket).some((number) => {
-      return partition.findFragment(key, tag, head.run, number) === 0 && partition.unsettled === 0;
-    });
+    const { partition, records } = this;
+    return records?.ofBucket(bucket).some((number) => records.find(number) === 0 && partition.unsettled === 0) ?? false;
   }
 
   /** Tags of the records of a bucket that are not. */
   unreadableTags(bucket: number): readonly number[] {
-    const { partition, key, tag, head } = this;
-    if (head === undefined) return [];
-    const unreadable = numbersOfBucket(head, bucket).filter((number) => {
-      const location = partition.findFragment(key, tag, head.run, number);
+    const { partition, records } = this;
+    if (records === undefined) return [];
+    const unreadable = records.ofBucket(bucket).filter((number) => {
+      const location = records.find(number);
       return location === 0 || !partition.isReadable(location);
     });
-    return unreadable.map((number) => partition.hash.fragmentTag(tag, head.run, number));
+    return unreadable.map((number) => records.tagOf(number));
   }
 
   /** Borrowed if it is one record. */
   read(bucket: number): Uint8Array | undefined {
-    const { partition, key, tag, head } = this;
-    if (head === undefined) return this.fields;
+    const { records, head } = this;
+    const { found } = this.partition;
+    if (records === undefined) return this.fields;
+    if (records.find(numberOf(bucket)) === 0) return undefined;
+    if (pieceCountIn(found) === 0 && head?.pieces.has(bucket) !== true) return found.value();
     const pieces: Uint8Array[] = [];
-    for (const number of numbersOfBucket(head, bucket)) {
-      if (partition.findFragment(key, tag, head.run, number) === 0) return undefined;
-      pieces.push(partition.found.value());
+    for (const number of records.withFieldsOf(bucket)) {
+      if (records.find(number) === 0) return undefined;
+      pieces.push(found.value());
     }
-    const [first = EMPTY_BYTES] = pieces;
-    return pieces.length === 1 ? first : joined(pieces);
+    return concatBytes(pieces);
   }
-}
-
-function joined(pieces: readonly Uint8Array[]): Uint8Array {
-  const bytes = new Uint8Array(pieces.reduce((sum, piece) => sum + piece.length, 0));
-  let at = 0;
-  for (const piece of pieces) {
-    copyBytes(piece, bytes, at);
-    at += piece.length;
-  }
-  return bytes;
 }
 
 /** One that does not exist yet. */
@@ -212,13 +203,58 @@ export class HashStore {
   /** The hash whose first record is `partition.found`. */
   found(key: Uint8Array): StoredHash {
     const { partition } = this.parts;
-    return new StoredHash(partition, key, partition.keyTag(key), partition.found);
+    return new StoredHash(partition, key, partition.found);
   }
 
   /** A draft of what the key has now, or of a new hash. @param steps as `stepsFor` tells */
   draft(key: Uint8Array, before: StoredHash | undefined, steps: number): HashDraft {
     const { partition } = this.parts;
-    return new HashDraft(before ?? new NoHash(partition), bucketBytesFor(partition.table.layout, key), steps);
+    const bucketBytes = bucketBytesFor(partition.table.layout, before?.head?.home ?? key);
+    return new HashDraft(
+      before ?? new NoHash(partition),
+      bucketBytes,
+      steps,
+      this.hasAnySize(before) ? Infinity : SMALL_BUCKETS,
+    );
+  }
+
+  /** Whether it is written in the forms of cluster version 5. One that is beyond what there was before says so itself. */
+  private hasAnySize(hash: StoredHash | undefined): boolean {
+    return this.parts.cap.knowsCollections || (hash?.valueBytes ?? 0) > LIMITS.maxValueBytes;
+  }
+
+  /** What `rename` writes, at most, of the collection whose first record is `partition.found`. */
+  renamingBytes(from: Uint8Array, to: Uint8Array): number {
+    const { valueBytes } = this.parts.partition.found;
+    const { records, head } = this.found(from);
+    if (records === undefined) return recordBytes(RECORD_HASH, to.length, valueBytes, true);
+    const homeBytes = records.home.length;
+    const said = HEAD_BYTES + (1 + (head?.pieces.size ?? 0)) * PAIR_BYTES + homeBytes;
+    return (
+      recordBytes(RECORD_HASH_HEAD, to.length, said, true) + recordBytes(RECORD_BUCKET, homeBytes, to.length, false)
+    );
+  }
+
+  /** Writes the first record at `location` under another key, and of a large collection its signpost. @param bytes as `renamingBytes` tells; there is room for them */
+  rename(location: Location, key: Uint8Array, version: number, bytes: number): void {
+    const { partition, commands, placement, values } = this.parts;
+    const view = new RecordView();
+    partition.readAt(location, view);
+    const { kind, expiresAtMs, number } = view;
+    const from = view.key().slice();
+    const { head, records } = new StoredHash(partition, from, view);
+    let value: Uint8Array = view.value().slice();
+    commands.together(bytes, () => {
+      values.removeFirst(partition.keyTag(from), location, view, 'delete');
+      let storedBytes = 0;
+      if (head !== undefined && records !== undefined) {
+        storedBytes = head.storedBytes + this.putPiece(records, SIGNPOST, key);
+        value = encodeHashHead({ ...head, storedBytes, home: records.home });
+      }
+      const size = recordBytes(kind, key.length, value.length, expiresAtMs > 0);
+      const to = partition.append(placement.place('write', size), kind, key, value, version, expiresAtMs, number, size);
+      values.replace(key, to, partition.keyTag(key), expiresAtMs > 0 ? size + storedBytes : 0);
+    });
   }
 
   costOf(key: Uint8Array, before: StoredHash | undefined, draft: HashDraft): HashCost {
@@ -235,7 +271,7 @@ export class HashStore {
    */
   makeSpace(key: Uint8Array, before: StoredHash | undefined, draft: HashDraft, nowMs: number): HashPlan | undefined {
     const { partition, room } = this.parts;
-    if (draft.valueBytes > LIMITS.maxValueBytes) {
+    if (draft.valueBytes > LIMITS.maxValueBytes && !this.hasAnySize(before)) {
       throw tooLarge(`the hash would have ${draft.valueBytes} bytes, at most ${LIMITS.maxValueBytes} are allowed`);
     }
     const plan = this.plan(key, before, draft);
@@ -276,54 +312,53 @@ export class HashStore {
     of: Collection,
   ): void {
     const { partition, values } = this.parts;
-    const tag = partition.keyTag(key);
     const old = before?.head;
-    const run = old?.run ?? values.nextRun();
+    const [run, home] = [old?.run ?? values.nextRun(), old?.home];
+    const records = before?.records ?? new BucketRecords(partition, key, { run, home, buckets: 0, pieces: NO_PIECES });
     const pieces = new Map(old?.pieces ?? NO_PIECES);
     let storedBytes = old?.storedBytes ?? 0;
     this.ended.clear();
     for (const { bucket, fields, pieces: count } of buckets) {
-      const size = Math.ceil(fields.length / count);
-      for (let i = 0; i < count; i++) {
-        const piece = fields.subarray(i * size, (i + 1) * size);
-        storedBytes += this.putPiece(key, tag, run, bucket + i * PIECE_STEP, piece);
+      const had = bucket < records.count ? records.ofBucket(bucket) : [];
+      const isListed = count > 1 && !this.hasAnySize(before);
+      const written = recordsOf(bucket, fields, count, isListed);
+      for (const [number, value] of written) storedBytes += this.putPiece(records, number, value);
+      for (const number of had) {
+        if (!written.some(([kept]) => kept === number)) storedBytes -= this.endPiece(records, number);
       }
-      for (let i = count; i < (old?.pieces.get(bucket) ?? 1); i++) {
-        storedBytes -= this.endPiece(key, tag, run, bucket + i * PIECE_STEP);
-      }
-      if (count > 1) pieces.set(bucket, count);
+      if (isListed) pieces.set(bucket, count);
       else pieces.delete(bucket);
     }
-    for (let bucket = draft.buckets; bucket < (old?.buckets ?? 0); bucket++) {
-      for (const number of numbersOfBucket({ pieces }, bucket)) storedBytes -= this.endPiece(key, tag, run, number);
+    for (let bucket = draft.buckets; bucket < records.count; bucket++) {
+      for (const number of records.ofBucket(bucket)) storedBytes -= this.endPiece(records, number);
       pieces.delete(bucket);
     }
     const { fieldCount, valueBytes, weight } = draft;
-    const head = encodeHashHead({ run, buckets: draft.buckets, fieldCount, valueBytes, weight, storedBytes, pieces });
-    this.put(RECORD_HASH_HEAD, key, before, head, version, storedBytes, of);
+    const head = { run, buckets: draft.buckets, fieldCount, valueBytes, weight, storedBytes, pieces, home };
+    this.put(RECORD_HASH_HEAD, key, before, encodeHashHead(head), version, storedBytes, of);
   }
 
   /** Returns by how much the records of buckets take more now. */
-  private putPiece(key: Uint8Array, tag: number, run: number, number: number, fields: Uint8Array): number {
+  private putPiece(records: BucketRecords, number: number, value: Uint8Array): number {
     const { partition, commands, placement } = this.parts;
-    const size = recordBytes(RECORD_BUCKET, key.length, fields.length, false);
-    const to = partition.append(placement.place('write', size), RECORD_BUCKET, key, fields, run, 0, number, size);
-    const ownTag = partition.hash.fragmentTag(tag, run, number);
+    const { home, run } = records;
+    const size = recordBytes(RECORD_BUCKET, home.length, value.length, false);
+    const to = partition.append(placement.place('write', size), RECORD_BUCKET, home, value, run, 0, number, size);
+    const tag = records.tagOf(number);
     this.refs.clear();
-    const old = partition.findFragment(key, tag, run, number);
+    const old = records.find(number);
     const oldBytes = partition.found.sizeBytes;
-    if (old !== 0) this.refs.add(ownTag, old, oldBytes);
-    commands.put(to, ownTag, this.refs);
+    if (old !== 0) this.refs.add(tag, old, oldBytes);
+    commands.put(to, tag, this.refs);
     return size - (old === 0 ? 0 : oldBytes);
   }
 
   /** It ends with the head before. Returns what it took. */
-  private endPiece(key: Uint8Array, tag: number, run: number, number: number): number {
-    const { partition } = this.parts;
-    const location = partition.findFragment(key, tag, run, number);
+  private endPiece(records: BucketRecords, number: number): number {
+    const location = records.find(number);
     if (location === 0) return 0;
-    const { sizeBytes } = partition.found;
-    this.ended.add(partition.hash.fragmentTag(tag, run, number), location, sizeBytes);
+    const { sizeBytes } = this.parts.partition.found;
+    this.ended.add(records.tagOf(number), location, sizeBytes);
     return sizeBytes;
   }
 
@@ -362,23 +397,44 @@ export class HashStore {
   }
 
   private plan(key: Uint8Array, before: StoredHash | undefined, draft: HashDraft): HashPlan {
-    const pieceBytes = pieceBytesFor(this.parts.partition.table.layout, key);
+    const home = before?.head?.home;
+    const pieceBytes = pieceBytesFor(this.parts.partition.table.layout, home ?? key);
+    const keyBytes = Math.max(key.length, home?.length ?? 0);
+    const hasAnySize = this.hasAnySize(before);
     const buckets: PlannedBucket[] = [];
     const isSmall = draft.buckets === 1 && draft.valueBytes <= pieceBytes;
     let pairs = before?.head?.pieces.size ?? 0;
     let [bytes, largestBytes] = [0, 0];
     for (const [bucket, fields] of draft.changedBuckets()) {
-      const pieces = Math.max(1, Math.ceil(fields.length / pieceBytes));
+      const pieces = Math.min(Math.max(1, Math.ceil(fields.length / pieceBytes)), hasAnySize ? MAX_PIECES : Infinity);
       buckets.push({ bucket, fields, pieces });
-      const size = recordBytes(RECORD_BUCKET, key.length, Math.ceil(fields.length / pieces), true);
+      const size = recordBytes(RECORD_BUCKET, keyBytes, Math.ceil(fields.length / pieces), true);
       bytes += pieces * size;
       largestBytes = Math.max(largestBytes, size);
-      if (pieces > 1) pairs++;
+      if (pieces > 1 && hasAnySize) bytes += recordBytes(RECORD_BUCKET, keyBytes, PAIR_BYTES, false);
+      else if (pieces > 1) pairs++;
     }
     if (isSmall) return { isSmall, buckets, bytes, largestBytes };
-    const head = recordBytes(RECORD_HASH_HEAD, key.length, HEAD_BYTES + pairs * PAIR_BYTES, true);
+    const homeBytes = home === undefined ? 0 : PAIR_BYTES + home.length;
+    const head = recordBytes(RECORD_HASH_HEAD, key.length, HEAD_BYTES + pairs * PAIR_BYTES + homeBytes, true);
     return { isSmall, buckets, bytes: bytes + head, largestBytes: Math.max(largestBytes, head) };
   }
+}
+
+/** Numbers and values of the records of a bucket. @param isListed the head says that it has pieces */
+function recordsOf(
+  bucket: number,
+  fields: Uint8Array,
+  pieces: number,
+  isListed: boolean,
+): readonly (readonly [number, Uint8Array])[] {
+  if (pieces === 1) return [[numberOf(bucket), fields]];
+  const size = Math.ceil(fields.length / pieces);
+  const cut = Array.from({ length: pieces }, (_, i) => {
+    const number = isListed ? bucket + i * LISTED_STEP : numberOf(bucket, i + 1);
+    return [number, fields.subarray(i * size, (i + 1) * size)] as const;
+  });
+  return isListed ? cut : [[numberOf(bucket), encodePieceCount(pieces)], ...cut];
 }
 
 /** The most that the first record of a large hash says, but for the pairs. */

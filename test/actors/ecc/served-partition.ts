@@ -79,6 +79,7 @@ export class ServedPartition {
       lease,
       scheduler,
       slices: new Slices(scheduler),
+      knowsCollections: () => true,
       endsKeysAtOnce: () => this.endsKeysAtOnce,
       wallMs: () => this.wallMs,
       largestWriteBytes: () => 10_000_000,

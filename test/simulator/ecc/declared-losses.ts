@@ -43,6 +43,10 @@ export class DeclaredLosses {
     }
   }
 
+  get hasDeclared(): boolean {
+    return this.declared > 0;
+  }
+
   /** Whether what was lost of the group is behind it. */
   isOver({ id }: Group): boolean {
     return !this.open.has(id);

@@ -41,6 +41,7 @@ import { StateChecker } from './invariants/state-checker.js';
 import { LossOracle } from './loss-oracle.js';
 import { SegmentFlips } from './segment-flips.js';
 import { unevenZones } from './sim-zones.js';
+import { leftoversIn } from '../../support/leftovers.js';
 
 /** A rebuild of everything costs too much to be done after every event. */
 const REBUILD_EVERY_MS = 150;
@@ -315,6 +316,20 @@ export class EccMode implements SimMode, EccCluster {
       this.lookWhetherWhole(group);
       const problem = this.problemOf(group) ?? this.unevenZonesOf(group);
       if (problem !== undefined) return `group ${group.id} in epoch ${group.epoch}: ${problem}`;
+    }
+    return this.leftovers();
+  }
+
+  /** With a segment that is lost, heads go without their buckets. */
+  private leftovers(): string | undefined {
+    if (this.losses.hasDeclared) return undefined;
+    for (const life of this.running) {
+      for (const { replica, position } of life.states()) {
+        const primary = replica.primary(position);
+        if (primary?.serving !== true || primary.store.partition.table.droppedCount > 0) continue;
+        const left = leftoversIn(primary.store);
+        if (left !== undefined) return `I26: ${left}`;
+      }
     }
     return undefined;
   }

@@ -12,6 +12,7 @@ import { decodeHeadValue } from '../../../src/store/fragments.js';
 import type { Location } from '../../../src/store/layout.js';
 import { isNumbered, RECORD_HEAD, RECORD_REMAINS, type RecordRefs, RecordView } from '../../../src/store/record.js';
 import { HASH_KEYS, historyKeysOf } from '../hashes.js';
+import { LARGE_KEYS } from '../large-collections.js';
 import type { World } from '../world.js';
 
 /** A record where a committed command has put it. */
@@ -39,11 +40,7 @@ export class Evictions {
     const placed = this.placed.get(name) ?? new Map<Location, Placed>();
     this.placed.set(name, placed);
     visitEntry(entry, {
-      put: (to, _tag, _supersedes, record) => {
-        placed.set(to, this.read(record));
-        // What is left of a hash in its place: it has ended, whatever for.
-        if (this.view.kind === RECORD_REMAINS) this.onHashEnded(Buffer.from(this.view.key()).toString('latin1'));
-      },
+      put: (to, _tag, _supersedes, record) => void placed.set(to, this.read(record)),
       move: (to, _from, _tag, record) => void placed.set(to, this.read(record)),
       remove: (records, reason) => {
         if (reason === 'evict') this.onEvicted(name, placed, records);
@@ -62,7 +59,10 @@ export class Evictions {
   private onEvicted(name: string, placed: ReadonlyMap<Location, Placed>, records: RecordRefs): void {
     const found = Array.from({ length: records.count }, (_, i) => placed.get(records.location(i)));
     const key = found[0]?.key;
-    if (key === undefined || found.some((each) => each?.key !== key)) {
+    // Buckets bear the key that their collection had before it was renamed.
+    const isOfKey = (each: Placed | undefined): boolean =>
+      each !== undefined && (each.key === key || [each.key, key].every((one) => LARGE_KEYS.includes(one ?? '')));
+    if (key === undefined || !found.every(isOfKey)) {
       this.world.invariants.fail(
         'an eviction ends a value that is there',
         `partition ${name}: ${JSON.stringify(found)}`,

@@ -469,4 +469,18 @@ export const ECC_MUTATIONS = [
     find: '(each) => each.index <= index',
     put: '() => index >= 0',
   },
+  {
+    name: 'remains-never-cleared',
+    breaks: 'I26: the next primary clears what is left of a collection',
+    file: 'src/store/expirer.ts',
+    find: 'this.remains.note(this.store.tagOf(view), view);',
+    put: '',
+  },
+  {
+    name: 'remains-come-back',
+    breaks: 'I26: no collection gets the run of one that has ended',
+    file: 'src/store/hashes/hash-store.ts',
+    find: 'old?.run ?? values.nextRun()',
+    put: 'old?.run ?? (values.remains.position[1] || values.nextRun())',
+  },
 ];

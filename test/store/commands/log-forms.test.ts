@@ -62,6 +62,12 @@ test.each<[string, WriteRequest, string]>([
     { type: 'change-hash', key, change: { type: 'set', fields: [{ name: key, value }], onlyNew: true } },
     '13016102010161026263',
   ],
+  [
+    'edit of a list',
+    { type: 'change-hash', key, change: { type: 'edit', fields: [{ name: key, value }], names: [key], of: 'list' } },
+    '1301611306010161026263010161',
+  ],
+  ['new name of a hash', { type: 'change-hash', key, change: { type: 'take-over', from: value } }, '13016107026263'],
   ['removal of fields', { type: 'change-hash', key, change: { type: 'remove', names: [key] } }, '13016103010161'],
   [
     'increment in a field',

@@ -14,7 +14,7 @@ export function runCommands(within: CommandsWithin, list: CommandList, watch?: K
   const { draft } = within;
   try {
     if (!watched.every((seen) => draft.isUnchanged(seen)) || isSpokenFor(within, yields, watch)) {
-      return { told: encodeReplies('changed'), requests: [], isStopped: false };
+      return { told: encodeReplies('changed'), isStopped: false };
     }
     let left: number = LIMITS.maxTransactionBytes;
     const replies: Uint8Array[] = [];
@@ -27,7 +27,7 @@ export function runCommands(within: CommandsWithin, list: CommandList, watch?: K
       if (left < 0) return tooLarge();
       replies.push(written(reply, protocol));
     }
-    return { told: encodeReplies(replies), requests: draft.takeChanges(), isStopped: false };
+    return { told: encodeReplies(replies), isStopped: false };
   } catch (error) {
     if (error instanceof DcacheError && error.code === 'VALUE_TOO_LARGE') return tooLarge();
     throw error;
@@ -46,7 +46,7 @@ function isSpokenFor(within: CommandsWithin, keys: readonly Uint8Array[], watch:
 }
 
 function tooLarge(): ScriptAnswer {
-  return { told: encodeReplies('tooLarge'), requests: [], isStopped: true };
+  return { told: encodeReplies('tooLarge'), isStopped: true };
 }
 
 function written(reply: Reply, protocol: Protocol): Uint8Array {

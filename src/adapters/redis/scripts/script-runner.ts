@@ -50,7 +50,7 @@ export class ScriptRunner implements ScriptEngine {
   private readonly log: ScriptLog;
   private readonly bounds: Bounds;
   private readonly interpreter = new Interpreter(randomInt(2 ** 32));
-  private draft = new DraftStore();
+  private readonly draft = new DraftStore();
   private nowMs = 0;
   private isHere: BuiltKeys = () => true;
   /** By their text. */
@@ -75,10 +75,10 @@ export class ScriptRunner implements ScriptEngine {
     this.interpreter.setGlobal('redis', library(machine, functions, REDIS_CONSTANTS));
   }
 
-  begin(read: ReadKey, nowMs: number, isHere: BuiltKeys = () => true): void {
+  begin(read: ReadKey, nowMs: number, isHere: BuiltKeys = () => true, knowsCollections = false): void {
     this.nowMs = nowMs;
     this.isHere = isHere;
-    this.draft.begin(read, nowMs);
+    this.draft.begin(read, nowMs, knowsCollections);
   }
 
   run(script: Script, keys: readonly KeyRequest[]): ScriptAnswer {
@@ -95,14 +95,12 @@ export class ScriptRunner implements ScriptEngine {
       const published: PublishedMessage[] = [];
       const reply = this.replyOf(decoded, readsOnly, keys, published);
       const told = withMessages(Buffer.from(reply, 'latin1'), published);
-      return { told, requests: this.draft.takeChanges(), isStopped: false };
+      return { told, isStopped: false };
     } catch (error) {
       if (error instanceof MalformedBytes) return stopped(`the script cannot be read: ${error.message}`);
       if (error instanceof AnswerTooLong)
         return stopped(`the script answers more than ${LIMITS.maxTransactionBytes} bytes`);
       if (error instanceof Stopped) return stopped(`the script takes too much ${error.why} and was stopped`);
-      // It may have been in the middle of a change.
-      this.draft = new DraftStore();
       if (error instanceof KeyNeeded) throw error;
       if (error instanceof RangeError) return stopped('the script takes too much memory and was stopped');
       // A defect, which is no reason to end: the same script would end the next node as well.
@@ -124,6 +122,10 @@ export class ScriptRunner implements ScriptEngine {
 
   get seen(): readonly SeenKey[] {
     return this.draft.seen;
+  }
+
+  changes(): readonly KeyRequest[] {
+    return this.draft.changes();
   }
 
   private repliesTo(list: CommandList, isReadOnly: boolean, keys: readonly KeyRequest[]): ScriptAnswer {
@@ -207,7 +209,7 @@ export class ScriptRunner implements ScriptEngine {
 }
 
 function stopped(why: string): ScriptAnswer {
-  return { told: Buffer.from(errorText(`ERR ${why}; nothing is done`), 'latin1'), requests: [], isStopped: true };
+  return { told: Buffer.from(errorText(`ERR ${why}; nothing is done`), 'latin1'), isStopped: true };
 }
 
 function compileErrorText({ message }: CompileError): string {

@@ -9,6 +9,7 @@ import type { Bounds } from '../../../../src/adapters/lua/machine.js';
 import { isWrite, type KeyRequest, type KvReply, type KvRequest } from '../../../../src/store/requests.js';
 import { isScripted, type ScriptedTransaction } from '../../../../src/store/scripts.js';
 import { SegmentKvStore } from '../../../../src/store/segment-kv-store.js';
+import { NO_CAP } from '../../../../src/store/memory-cap.js';
 import { KeyNews } from '../../../../src/store/watch/key-news.js';
 import { KeyWatch } from '../../../../src/store/watch/key-watch.js';
 
@@ -49,6 +50,7 @@ export class EmptyCache {
 
   constructor(bounds?: Bounds, watch = new KeyWatch()) {
     this.store = new SegmentKvStore({ news: new KeyNews(watch) });
+    this.store.setMemoryRules({ ...NO_CAP, knowsCollections: true });
     this.engine =
       bounds === undefined
         ? new NodeScripts(NULL_LOGGER, watch).engine
@@ -74,9 +76,10 @@ export class EmptyCache {
       (read) => store.read(read, nowMs),
       nowMs,
       (key) => this.isHere(key),
+      true,
     );
-    const { told, isStopped, requests: done } = engine.run(script, requests);
-    const effects = { unchanged: engine.seen, requests: done };
+    const { told, isStopped } = engine.run(script, requests);
+    const effects = { unchanged: engine.seen, requests: engine.changes() };
     if (!isStopped && effects.unchanged.length > 0) {
       const key = requests[0]?.key ?? new Uint8Array();
       const reply = store.apply({ type: 'transaction', key, ...effects });

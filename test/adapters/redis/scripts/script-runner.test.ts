@@ -195,7 +195,8 @@ test('a value that would take long to copy is refused', () => {
     returnOld: false,
   } as const;
   cache.store.apply(set);
-  expect(cache.run("return redis.call('STRLEN', KEYS[1])", ONE)).toMatch(
+  expect(cache.run("return redis.call('STRLEN', KEYS[1])", ONE)).toBe(':1048577\r\n');
+  expect(cache.run("return redis.call('GET', KEYS[1])", ONE)).toMatch(
     /^-ERR the value of k has 1048577 bytes, scripts use/,
   );
 });

@@ -1,0 +1,163 @@
+/**
+ * A collection in a draft: the fields that have been read or changed, over those that are stored. However often a field changes, it is written once, and
+ * nothing is read of the others.
+ */
+import { assert } from '../../base/assert.js';
+import { EMPTY_BYTES, toLatin1 } from '../../base/bytes.js';
+import type { Collection } from '../collection.js';
+import type { ChangedFields } from '../commands/change-hash.js';
+import { encodeFields, type Field, fieldBytes, fieldsIn } from '../hashes/fields.js';
+import { encodeAny, encodeValues, pageIn, pageOf, valuesIn } from '../hashes/hash-answers.js';
+import type { HashChange, HashQuestion } from '../requests.js';
+
+/** A collection as the store has it. */
+export interface StoredFields {
+  readonly key: Uint8Array;
+  readonly fieldCount: number;
+  readonly valueBytes: number;
+  readonly expiresAtMs: number;
+  answer(question: HashQuestion): Uint8Array | null;
+}
+
+interface KnownField {
+  readonly name: Uint8Array;
+  /** Undefined: there is no such field. */
+  readonly stored: Uint8Array | undefined;
+  value: Uint8Array | undefined;
+}
+
+export class DraftedFields implements ChangedFields {
+  readonly of: Collection;
+  /** Undefined: it has begun in the draft. */
+  readonly stored: StoredFields | undefined;
+  fieldCount: number;
+  valueBytes: number;
+  /** Fields that were set or removed, each as often as that happened. */
+  changeCount = 0;
+  /** By name, in Latin-1; new ones in the order in which they were set. */
+  private readonly known = new Map<string, KnownField>();
+
+  constructor(of: Collection, stored?: StoredFields) {
+    this.of = of;
+    this.stored = stored;
+    this.fieldCount = stored?.fieldCount ?? 0;
+    this.valueBytes = stored?.valueBytes ?? 0;
+  }
+
+  get(name: Uint8Array): Uint8Array | undefined {
+    return this.fieldOf(toLatin1(name), name).value;
+  }
+
+  set({ name, value }: Field): boolean {
+    const text = toLatin1(name);
+    const field = this.fieldOf(text, name);
+    const isNew = field.value === undefined;
+    if (isNew && this.known.delete(text)) this.known.set(text, field);
+    this.put(field, value);
+    return isNew;
+  }
+
+  delete(name: Uint8Array): boolean {
+    const field = this.fieldOf(toLatin1(name), name);
+    if (field.value === undefined) return false;
+    this.put(field, undefined);
+    return true;
+  }
+
+  /** Reads those that are not known yet, with one question. */
+  readAhead(names: readonly Uint8Array[]): void {
+    if (names.length > 1 && this.stored !== undefined)
+      this.read(names.filter((name) => !this.known.has(toLatin1(name))));
+  }
+
+  /** As the store would (hashes/hash-answers.ts). */
+  answer(question: HashQuestion): Uint8Array | null {
+    if (question.type === 'fields') {
+      this.readAhead(question.names);
+      return encodeValues(question.names.map((name) => this.get(name)));
+    }
+    const { stored, of } = this;
+    if (stored !== undefined && this.changeCount === 0) return stored.answer(question);
+    const added = this.changed().flatMap(({ name, value, stored: old }) => (value && !old ? [{ name, value }] : []));
+    const ask = (asked: HashQuestion): Field[] => this.asTheyAre(fieldsIn(stored?.answer(asked) ?? EMPTY_BYTES));
+    switch (question.type) {
+      case 'all':
+        return encodeFields([...ask(question), ...added]);
+      case 'any':
+        return encodeAny(of, encodeFields([...ask({ type: 'all', of }), ...added]));
+      case 'some': {
+        // New ones have their share of the places.
+        const one = added[question.at % this.fieldCount];
+        return encodeFields(one === undefined ? ask(question) : [one]);
+      }
+      case 'page': {
+        const { next, fields } = pageIn(stored?.answer(question) ?? null);
+        return pageOf(next, encodeFields([...this.asTheyAre(fields), ...(next === 0 ? added : [])]));
+      }
+    }
+  }
+
+  /** A new one with the same fields. */
+  copy(): DraftedFields {
+    const copy = new DraftedFields(this.of);
+    for (const field of fieldsIn(this.answer({ type: 'all', of: this.of }) ?? EMPTY_BYTES)) copy.set(field);
+    return copy;
+  }
+
+  /** What does the same to the stored one, or makes a new one. */
+  changes(): readonly HashChange[] {
+    const { of } = this;
+    const fields: Field[] = [];
+    const names: Uint8Array[] = [];
+    for (const { name, value } of this.changed()) {
+      if (value === undefined) names.push(name);
+      else fields.push({ name, value });
+    }
+    if (fields.length + names.length === 0) return [];
+    if (this.stored !== undefined && of !== 'hash') return [{ type: 'edit', fields, names, of }];
+    // In forms that release 0.2.0 knows. What is new first: a collection without fields ends, and its time to live with it.
+    return [
+      ...(fields.length > 0 ? [{ type: 'set', fields, of } as const] : []),
+      ...(names.length > 0 ? [{ type: 'remove', names, of } as const] : []),
+    ];
+  }
+
+  private changed(): readonly KnownField[] {
+    return this.changeCount === 0 ? [] : [...this.known.values()].filter(({ value, stored }) => value !== stored);
+  }
+
+  private asTheyAre(stored: readonly Field[]): Field[] {
+    const fields: Field[] = [];
+    for (const field of stored) {
+      const { name, value } = this.known.get(toLatin1(field.name)) ?? field;
+      if (value !== undefined) fields.push({ name, value });
+    }
+    return fields;
+  }
+
+  private put(field: KnownField, value: Uint8Array | undefined): void {
+    const { name, value: old } = field;
+    this.fieldCount += (value ? 1 : 0) - (old ? 1 : 0);
+    this.valueBytes += (value ? fieldBytes({ name, value }) : 0) - (old ? fieldBytes({ name, value: old }) : 0);
+    this.changeCount++;
+    field.value = value;
+  }
+
+  private fieldOf(text: string, name: Uint8Array): KnownField {
+    const field = this.known.get(text) ?? this.read([name])[0];
+    assert(field !== undefined, 'each name is answered');
+    return field;
+  }
+
+  private read(names: readonly Uint8Array[]): readonly KnownField[] {
+    if (names.length === 0) return [];
+    const answer = this.stored?.answer({ type: 'fields', names, of: this.of });
+    const values = answer ? valuesIn(answer, names.length) : [];
+    return names.map((name, i) => {
+      const stored = values[i] ?? undefined;
+      const field = { name, stored, value: stored };
+      this.known.set(toLatin1(name), field);
+      return field;
+    });
+  }
+}
