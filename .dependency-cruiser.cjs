@@ -2,7 +2,7 @@
  * The direction of imports (docs/architecture.md):
  * base <- pure rooms <- actors and service <- adapters <- node <- cli; client and bench stand beside node.
  */
-const pure = 'raft|erasure|compression|store|cluster|replication|recovery';
+const pure = 'raft|erasure|compression|order|store|cluster|replication|recovery';
 
 /** Everything that a room may import from src/, itself included. Pure rooms name their pure neighbours one by one. */
 const mayImport = {
@@ -10,6 +10,7 @@ const mayImport = {
   raft: 'base|raft',
   erasure: 'base|erasure',
   compression: 'base|compression',
+  order: 'base|order',
   store: 'base|store|erasure|compression',
   cluster: 'base|cluster|raft',
   replication: 'base|replication|store|erasure|cluster|compression',

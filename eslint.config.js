@@ -12,7 +12,7 @@ const nodeScriptGlobals = {
 };
 
 /** The rooms without I/O, clock, randomness or async (docs/architecture.md). */
-const pureRooms = ['raft', 'erasure', 'compression', 'store', 'cluster', 'replication', 'recovery'].map(
+const pureRooms = ['raft', 'erasure', 'compression', 'order', 'store', 'cluster', 'replication', 'recovery'].map(
   (room) => `src/${room}/**/*.ts`,
 );
 

@@ -1,8 +1,9 @@
 /** Hashes as the command line copies them. The library has no methods for them: they are for Redis' clients. */
 import { DcacheError } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
+import { chunksOf, readInPages } from '../service/whole-collections.js';
 import type { Collection } from '../store/collection.js';
-import { fieldBytes, fieldsIn, type Field } from '../store/hashes/fields.js';
+import { fieldsIn, type Field } from '../store/hashes/fields.js';
 import { ALWAYS, type KeyRequest } from '../store/requests.js';
 import type { DcacheClient } from './client.js';
 import { copyOf } from './codec.js';
@@ -10,9 +11,6 @@ import { scanEntries, type ScanItem, type ScanOptions } from './scan.js';
 
 /** Of a collection, its value is empty. `of`: which kind; left out: a hash. */
 export type ItemOrHash = ScanItem<Buffer, Buffer> & { readonly fields?: readonly Field[]; readonly of?: Collection };
-
-/** What one request takes, so that others get their turn. */
-const CHUNK_BYTES = LIMITS.maxTransactionBytes / 4;
 
 /** The largest field, with its name, that a hash under this key can be given. */
 export function mostFieldBytes(key: Uint8Array): number {
@@ -24,7 +22,15 @@ export async function* scanWithHashes(client: DcacheClient<Buffer>, options: Sca
   for await (const entry of scanEntries(client['requester'], options, true, true)) {
     const { key, value, version, ttlMs, isHash, of } = entry;
     const item = { key: copyOf(key), value: copyOf(value), version, ttlMs };
-    yield isHash === true ? { ...item, value: Buffer.of(), fields: fieldsIn(item.value), ...(of && { of }) } : item;
+    if (isHash !== true) {
+      yield item;
+      continue;
+    }
+    const fields =
+      value.length > 0
+        ? fieldsIn(item.value)
+        : (await readInPages((get) => client['requester'].execute(get), item.key, of ?? 'hash')).fields;
+    if (fields.length > 0) yield { ...item, value: Buffer.of(), fields, ...(of && { of }) };
   }
 }
 
@@ -48,18 +54,4 @@ export async function setHash(
   for (const chunk of others) {
     await requester.execute({ type: 'change-hash', key, change: { type: 'set', fields: chunk, ...kind } });
   }
-}
-
-function chunksOf(fields: readonly Field[]): readonly (readonly Field[])[] {
-  const chunks: Field[][] = [];
-  let bytes = Infinity;
-  for (const field of fields) {
-    if (bytes + fieldBytes(field) > CHUNK_BYTES) {
-      chunks.push([]);
-      bytes = 0;
-    }
-    chunks.at(-1)?.push(field);
-    bytes += fieldBytes(field);
-  }
-  return chunks;
 }

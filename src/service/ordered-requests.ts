@@ -65,10 +65,15 @@ class Awaited extends InOrder {
   }
 }
 
+/** In place of the hash of a key. */
+const ALL_KEYS = -1;
+
 export class OrderedRequests {
   private readonly service: RpcServer;
   private readonly visitor: Visitor;
   private readonly order = new KeyOrder();
+  /** By the hash of a key, or ALL_KEYS: work that has not begun, and behind which nothing waits. */
+  private readonly gatherings = new Map<number, unknown>();
 
   constructor(service: RpcServer, visitor: Visitor) {
     this.service = service;
@@ -79,6 +84,7 @@ export class OrderedRequests {
   ask(request: KeyedRequest, caller: InOrder): void {
     const { service, visitor, order } = this;
     const hash = keyHash(request.key);
+    this.endGathering(hash);
     if (request.type === 'get' && order.mayReadAtOnce(hash)) {
       const known = service.readAtOnce(visitor, request, false);
       if (known !== undefined) return caller.onReply(known);
@@ -97,6 +103,7 @@ export class OrderedRequests {
   /** Several requests for one key as if they were one write. */
   change<Result>(key: Uint8Array, work: (ask: Ask) => Promise<Result>): Promise<Result> {
     const hash = keyHash(key);
+    this.endGathering(hash);
     return new Promise((resolve, reject) => {
       this.order.enter(hash, 'writes', () => {
         work(this.askAtOnce)
@@ -108,6 +115,7 @@ export class OrderedRequests {
 
   /** Work that concerns all keys: behind everything that came before it, ahead of everything that comes later. */
   alone<Result>(work: (ask: Ask) => Promise<Result>): Promise<Result> {
+    if (this.gatherings.size > 0) this.gatherings.clear();
     return new Promise((resolve, reject) => {
       this.order.enterAlone(() => {
         work(this.askAtOnce)
@@ -115,6 +123,35 @@ export class OrderedRequests {
           .then(resolve, reject);
       });
     });
+  }
+
+  /**
+   * As `change`, or as `alone` without a key, of work that takes in more of its kind until it begins. Without a key that is not before all that has come with it is read.
+   * @param gathering what `gatheringFor` gives meanwhile
+   */
+  gather(key: Uint8Array | undefined, gathering: unknown, work: (ask: Ask) => Promise<void>): Promise<void> {
+    const hash = key === undefined ? ALL_KEYS : keyHash(key);
+    let hasBegun = false;
+    const begin = async (ask: Ask): Promise<void> => {
+      if (key === undefined) await Promise.resolve();
+      hasBegun = true;
+      if (this.gatherings.get(hash) === gathering) this.gatherings.delete(hash);
+      return work(ask);
+    };
+    const done = key === undefined ? this.alone(begin) : this.change(key, begin);
+    if (!hasBegun) this.gatherings.set(hash, gathering);
+    return done;
+  }
+
+  /** What something for that key, or for all keys, would stand right behind. */
+  gatheringFor(key: Uint8Array | undefined): unknown {
+    return this.gatherings.get(ALL_KEYS) ?? (key && this.gatherings.get(keyHash(key)));
+  }
+
+  private endGathering(hash: number): void {
+    if (this.gatherings.size === 0) return;
+    this.gatherings.delete(hash);
+    this.gatherings.delete(ALL_KEYS);
   }
 
   private readonly askAtOnce: Ask = (request) => this.service.executePatiently(this.visitor, request);

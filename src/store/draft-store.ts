@@ -1,6 +1,6 @@
 /**
  * Some keys as a script or a transaction sees them: requests are tried out by the rules of the store (commands/), and change nothing there. What has come
- * of them all is told at the end, as requests that do the same to keys which are still as they were seen. Each value and each field is written once.
+ * of them all is told at the end, as requests that do the same to keys which are still as they were seen. Each field is written once.
  */
 import { toLatin1 } from '../base/bytes.js';
 import { DcacheError } from '../base/errors.js';
@@ -33,6 +33,7 @@ export class DraftStore {
   private renames: KeyRequest[] = [];
   private read: ReadKey = () => ({ type: 'get', value: null, version: 0 });
   private nowMs = 0;
+  private script = 0;
   private knowsCollections = false;
 
   /** Begins anew. @param nowMs the time for all that follows. @param knowsCollections as the store's `MemoryRules` say */
@@ -42,6 +43,11 @@ export class DraftStore {
     this.read = read;
     this.nowMs = nowMs;
     this.knowsCollections = knowsCollections;
+  }
+
+  /** What follows is of another request than what came before. */
+  nextScript(): void {
+    this.script++;
   }
 
   /** Bytes of request and reply are shared with the draft: nobody writes to them. @throws DcacheError for a key, or a whole value, that is too large */
@@ -128,7 +134,7 @@ export class DraftStore {
 
   private write(key: DraftedKey, request: RequestOf<ValueWrite>): KeyReply {
     const command: ValueWriteCommand<ValueWrite> = VALUE_WRITES[request.type];
-    this.beginWrite(key, request.type === 'set' ? undefined : request);
+    key.beginWrite(this.script, 'condition' in request || 'lifetime' in request ? undefined : request);
     try {
       return command.decide(key, request) as KeyReply; // a request is answered in kind
     } catch (error) {
@@ -137,13 +143,8 @@ export class DraftStore {
     }
   }
 
-  private beginWrite(key: DraftedKey, short?: KeyRequest): void {
-    key.onlyWrite = key.isWritten ? undefined : short;
-    key.isWritten = true;
-  }
-
   private change(key: DraftedKey, change: HashChange): KeyReply {
-    this.beginWrite(key);
+    key.beginWrite(this.script);
     if (change.type === 'take-over') return this.rename(this.keyOf(change.from), key);
     const of = change.of ?? 'hash';
     if (key.content !== undefined && key.fields?.of !== of) return wrongType(key.fields?.of);
@@ -169,7 +170,7 @@ export class DraftStore {
       fields = fields.copy();
     }
     const { expiresAtMs } = from;
-    this.beginWrite(from);
+    from.beginWrite(this.script);
     from.delete();
     return { type: 'change-hash', count: 0, value: null, version: to.put(key, fields, expiresAtMs) };
   }

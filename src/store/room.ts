@@ -6,7 +6,7 @@ import { DcacheError } from '../base/errors.js';
 import type { Cleaner } from './cleaner.js';
 import type { Evictor } from './evictor.js';
 import type { Expirer } from './expirer.js';
-import { MAX_SEGMENTS } from './layout.js';
+import { MAX_SEGMENTS, PAGE_BYTES } from './layout.js';
 import type { MemoryCap } from './memory-cap.js';
 import type { PartitionStore } from './partition-store.js';
 import type { Placement } from './placement.js';
@@ -32,6 +32,8 @@ export interface RoomParts {
 
 export class Room {
   private readonly parts: RoomParts;
+  /** Writes are under way that have been let through together. */
+  private isPromised = false;
 
   constructor(parts: RoomParts) {
     this.parts = parts;
@@ -40,7 +42,7 @@ export class Room {
   /** Sees to it that a value of `totalBytes` for `key` may be added to what is live. */
   admit(totalBytes: number, tag: number, key: Uint8Array, nowMs: number): void {
     const { partition, cap, values } = this.parts;
-    if (!cap.isLimited) return;
+    if (!cap.isLimited || this.isPromised) return;
     const limit = cap.liveLimitBytes;
     if (partition.table.liveBytes + totalBytes <= limit) return;
     this.parts.expirer.step(nowMs, EXPIRY_FOR_ROOM_BYTES);
@@ -53,7 +55,7 @@ export class Room {
   /** Sees to it that what is live may grow by `bytes`. */
   admitGrowth(bytes: number, nowMs: number): void {
     const { partition, cap, expirer } = this.parts;
-    if (!cap.isLimited || partition.table.liveBytes + bytes <= cap.liveLimitBytes) return;
+    if (!cap.isLimited || this.isPromised || partition.table.liveBytes + bytes <= cap.liveLimitBytes) return;
     expirer.step(nowMs, EXPIRY_FOR_ROOM_BYTES);
     this.makeWay(bytes, bytes, 0);
   }
@@ -122,6 +124,7 @@ export class Room {
     let freed = 0;
     while (!this.parts.placement.canPlace('write', sizeBytes)) {
       if (cleanings++ < MAX_CLEANINGS && this.parts.cleaner.cleanOne()) continue;
+      if (this.isPromised && this.parts.partition.table.lowestFree(sizeBytes) !== 0) return;
       const bytes = this.evict();
       if (bytes === 0) throw this.fullError(sizeBytes);
       freed += bytes;
@@ -136,6 +139,8 @@ export class Room {
   makeSpaceForAll(bytes: number, largestBytes: number): void {
     const { partition, placement, cap } = this.parts;
     const segmentBytes = partition.table.layout.largestBytes;
+    // One segment for all of them might be much larger than what was promised.
+    if (this.isPromised && cap.isLimited && partition.table.limit + bytes / PAGE_BYTES < MAX_SEGMENTS) return;
     if (bytes <= segmentBytes) {
       this.makeSpace(bytes);
       return void placement.place('write', bytes);
@@ -148,6 +153,34 @@ export class Room {
     while (!canPlaceAll()) {
       if (cleanings++ < MAX_CLEANINGS && this.parts.cleaner.cleanOne()) continue;
       if (this.evict() === 0) throw this.fullError(bytes);
+    }
+  }
+
+  /** Before `asPromised`: sees to it that records of about `bytes` can be written. @param largestBytes of one value among them, at most */
+  promise(bytes: number, largestBytes: number): void {
+    const { partition, placement, cap, cleaner } = this.parts;
+    if (!cap.isLimited) return;
+    const { layout } = partition.table;
+    const forLargest = layout.sizeBytes(layout.firstOfSize(Math.min(largestBytes, layout.largestBytes)));
+    // The last record may open a segment of its own, and cleaning needs all of what is held back for it.
+    const neededBytes = bytes + Math.max(forLargest, layout.sizeAtBytes(cap.maxBytes));
+    let [cleanings, freed] = [0, 0];
+    while (placement.roomBytes('write') < bytes && !cap.mayOpen(neededBytes, false)) {
+      if (cleanings++ < MAX_CLEANINGS && cleaner.cleanOne()) continue;
+      const ended = this.evict();
+      if (ended === 0) throw this.fullError(bytes);
+      freed += ended;
+      if (freed >= bytes) cleanings = freed = 0;
+    }
+  }
+
+  /** None of the writes of `work` is refused, and nothing is evicted between them. */
+  asPromised<Result>(work: () => Result): Result {
+    this.isPromised = true;
+    try {
+      return work();
+    } finally {
+      this.isPromised = false;
     }
   }
 

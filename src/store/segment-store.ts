@@ -61,7 +61,7 @@ export class SegmentStore {
   readonly hashes: HashStore;
   readonly expirer: Expirer;
   readonly evictor: Evictor;
-  private readonly room: Room;
+  readonly room: Room;
   /** What makes memory free where it is shared with other stores, in ecc mode. */
   private readonly reclaim: Reclaim;
   /** What the last look-up that was a hit found; valid until the next look-up or change. */

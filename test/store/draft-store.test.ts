@@ -106,6 +106,7 @@ test('collections that change, end and take the names of each other are left as 
         const request: KeyRequest = renames
           ? { type: 'change-hash', key: to, change: { type: 'take-over', from: step } }
           : { ...step, key: to };
+        if (to === keys[0]) draft.nextScript();
         draft.carryOut(request);
         if (isWrite(request)) expected.apply(request);
       }

@@ -9,13 +9,7 @@ import { toLatin1 } from '../../base/bytes.js';
 import type { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import type { ReadKey } from '../../store/draft-store.js';
-import {
-  type Caller,
-  type KeyEvent,
-  type KvReply,
-  type KvRequest,
-  requestBytes,
-} from '../../store/requests.js';
+import { type Caller, type KeyEvent, type KvReply, type KvRequest, requestBytes } from '../../store/requests.js';
 import type { ScriptedTransaction, ScriptEngine } from '../../store/scripts.js';
 import type { PendingRequest } from './request-router.js';
 

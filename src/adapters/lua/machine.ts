@@ -77,6 +77,11 @@ export class Machine {
     }
   }
 
+  /** Of the script that has run last. */
+  get stepsLeft(): number {
+    return this.steps;
+  }
+
   step(steps = 1): void {
     this.steps -= steps;
     if (this.steps < 0) throw new Stopped('time');

@@ -1,4 +1,5 @@
 /** What a command of the Redis protocol is made of, and how its arguments are read. */
+import type { Ask } from '../../service/ask.js';
 import type { Role } from '../../cluster/users.js';
 import { MAX_48_BITS } from '../../store/record.js';
 import type { Course, Plan } from './plan.js';
@@ -60,6 +61,8 @@ export interface Command {
   readonly plan?: ((args: readonly Buffer[]) => Plan) | undefined;
   /** Of commands about single keys that have no plan: how they go where their keys are at hand, in scripts and transactions. */
   readonly course?: (args: readonly Buffer[]) => Course;
+  /** Of one with a course that is too much for one step: comes to the same in several. Undefined: not with these words. */
+  readonly inSteps?: (client: RedisClient, ask: Ask, args: readonly Buffer[]) => Promise<Reply> | undefined;
   /** Of one with a course that is about other keys than those among its words. */
   readonly keysOf?: (args: readonly Buffer[]) => readonly Buffer[];
 }

@@ -1,9 +1,17 @@
 /** DUMP and RESTORE, by which tools copy keys from one server to another. */
 import { anyIn } from '../../store/hashes/hash-answers.js';
 import type { Collection } from '../../store/collection.js';
-import { ALWAYS, FOREVER, type KeyRequest, type Lifetime, type PinnedValue } from '../../store/requests.js';
+import {
+  ALWAYS,
+  FOREVER,
+  type KeyRequest,
+  type Lifetime,
+  type PinnedValue,
+  type SeenKey,
+} from '../../store/requests.js';
 import { asDcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
+import { putCollection } from './collections/put-collection.js';
 import { arg, CommandError, endOf, integer, syntaxError, word, type Command } from './command.js';
 import {
   decodeInPieces,
@@ -31,7 +39,6 @@ const dump = (args: readonly Buffer[]): Plan =>
   });
 
 function dumpOf(of: Collection | undefined, value: Uint8Array): Reply {
-  if (of === 'stream') throw new CommandError('ERR streams cannot be dumped');
   const whole = (): Buffer => (of === undefined ? encodeDump(value) : encodeCollectionDump(of, value));
   if (value.length < LARGE_BYTES) return whole();
   return { type: 'large', whole, inPieces: () => dumpInPieces(of, value) };
@@ -80,12 +87,11 @@ function* valueIn(payload: Buffer): Generator<undefined, DumpedValue, undefined>
   }
 }
 
-const restore = (args: readonly Buffer[]): Plan => restoreTo(args)(finished(valueIn(arg(args, 2))));
+const restore = (args: readonly Buffer[]): Plan => restoring(targetOf(args), finished(valueIn(arg(args, 2))));
 
 /** What takes long to read is read in pieces, and its key is nobody else's turn meanwhile. */
 function restoreInPieces(client: RedisClient, args: readonly Buffer[]): Promise<Reply> {
-  if (arg(args, 2).length < LARGE_BYTES) return carryOut(client.requests, restore(args));
-  const restored = restoreTo(args);
+  const target = targetOf(args);
   return client.requests.change(arg(args, 0), async (askNow) => {
     const pieces = valueIn(arg(args, 2));
     let next = pieces.next();
@@ -93,12 +99,23 @@ function restoreInPieces(client: RedisClient, args: readonly Buffer[]): Promise<
       await new Promise((resolve) => setImmediate(resolve));
       next = pieces.next();
     }
-    return carryOut({ execute: askNow }, restored(next.value));
+    const dumped = next.value;
+    if (dumped.of === undefined) return carryOut({ execute: askNow }, restoring(target, dumped));
+    const { key, lifetime } = target;
+    return (await putCollection(askNow, key, { ...dumped, lifetime }, unchangedFor(target))) === undefined
+      ? keyExists()
+      : OK;
   });
 }
 
+interface Target {
+  readonly key: Uint8Array;
+  readonly lifetime: Lifetime;
+  readonly replaces: boolean;
+}
+
 /** What is wrong with the other arguments is told before the value is looked at, as Redis does. */
-function restoreTo(args: readonly Buffer[]): (dumped: DumpedValue) => Plan {
+function targetOf(args: readonly Buffer[]): Target {
   const key = arg(args, 0);
   const given = integer(arg(args, 1));
   if (given < 0) throw new CommandError('ERR Invalid TTL value, must be >= 0');
@@ -121,28 +138,27 @@ function restoreTo(args: readonly Buffer[]): (dumped: DumpedValue) => Plan {
       : isAbsolute
         ? { type: 'until', atMs: endOf(BigInt(given)) }
         : { type: 'ttl', ttlMs: Math.min(given, LIMITS.maxTtlMs) };
-  const condition = replaces ? ALWAYS : ({ type: 'absent' } as const);
-  return (dumped) => {
-    if (dumped.of !== undefined) return restoreCollection(key, dumped, lifetime, replaces);
+  return { key, lifetime, replaces };
+}
+
+const unchangedFor = ({ key, replaces }: Target): readonly SeenKey[] =>
+  replaces ? [] : [{ key, version: 0, expiresAtMs: null }];
+
+function restoring(target: Target, dumped: DumpedValue): Plan {
+  const { key, lifetime, replaces } = target;
+  if (dumped.of === undefined) {
+    const condition = replaces ? ALWAYS : ({ type: 'absent' } as const);
     return ask({ type: 'set', key, value: dumped.value, lifetime, condition, returnOld: false }, ({ applied }) =>
       applied ? OK : keyExists(),
     );
-  };
-}
-
-function restoreCollection(
-  key: Uint8Array,
-  { of, fields }: Extract<DumpedValue, { readonly of: Collection }>,
-  lifetime: Lifetime,
-  replaces: boolean,
-): Plan {
+  }
+  const { of, fields } = dumped;
   const requests: readonly KeyRequest[] = [
     { type: 'delete', key, condition: ALWAYS },
     { type: 'change-hash', key, change: { type: 'set', fields, of } },
     ...(lifetime.type === 'forever' ? [] : [{ type: 'expire', key, lifetime } as const]),
   ];
-  const unchanged = replaces ? [] : [{ key, version: 0, expiresAtMs: null }];
-  return { requests, tell: () => OK, atOnce: { unchanged, otherwise: keyExists } };
+  return { requests, tell: () => OK, atOnce: { unchanged: unchangedFor(target), otherwise: keyExists } };
 }
 
 function keyExists(): never {
@@ -159,7 +175,7 @@ const ROWS: readonly CommandRow[] = [
   {
     ...{ name: 'restore', arity: -4, flags: ['write', 'denyoom'], since: '2.6.0' },
     usage: 'key ttl serialized-value [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]',
-    summary: 'Sets a key to what DUMP has given, of this server or another: a string, or a collection of up to 1 MiB',
+    summary: 'Sets a key to what DUMP has given, of this server or another',
     plan: restore,
     run: restoreInPieces,
   },

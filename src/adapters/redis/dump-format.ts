@@ -3,8 +3,6 @@
  *
  *   dump   := type(1 byte) value version(2 bytes) checksum(8 bytes)                                              (little-endian)
  *   value  := string | count(length) element* | list(string)          by its type. An element: string, of a hash two, of a sorted set string and score
- *   string := length bytes | 0xC0 int8 | 0xC1 int16 | 0xC2 int32 | 0xC3 packed-length length packed           (the last: LZF)
- *   length := 00xxxxxx | 01xxxxxx xxxxxxxx | 0x80 uint32 | 0x81 uint64                                           (big-endian)
  */
 import { EMPTY_BYTES, toLatin1 } from '../../base/bytes.js';
 import { LIMITS } from '../../base/limits.js';
@@ -12,9 +10,24 @@ import { type Field, FieldCursor } from '../../store/hashes/fields.js';
 import type { Collection } from '../../store/collection.js';
 import { copyBytes } from '../../store/record.js';
 import { type Element, elementsIn, fieldsOfNew } from './collections/in-hand.js';
-import { doubleText, parseDouble } from './doubles.js';
-import { BrokenList, itemsOfIntset, itemsOfListpack, itemsOfZiplist } from './packed-lists.js';
+import { doubleText } from './doubles.js';
+import { readStream, STREAM_TYPES, STREAM_VERSION, writeStream } from './dump-streams.js';
+import {
+  badFormat,
+  DumpError,
+  DumpReader,
+  INFINITE_SCORES,
+  inList,
+  lengthBytes,
+  lengthOfLength,
+  scoreIn,
+  unpack,
+  writeLength,
+} from './dump-strings.js';
+import { itemsOfIntset, itemsOfListpack, itemsOfZiplist } from './packed-lists.js';
 import { finished } from './replies.js';
+
+export { DumpError };
 
 /** Of Redis 2.6, which had DUMP first: strings are the same since, and a server refuses what is newer than itself. */
 const VERSION = 6;
@@ -30,11 +43,7 @@ export type DumpedValue =
   | { readonly of: undefined; readonly value: Uint8Array }
   | { readonly of: Collection; readonly fields: readonly Field[] };
 
-/** What is wrong with a dump; the message goes to the client. */
-export class DumpError extends Error {}
-
 const badChecksum = (): DumpError => new DumpError('ERR DUMP payload version or checksum are wrong');
-const badFormat = (): DumpError => new DumpError('ERR Bad data format');
 
 export function encodeDump(value: Uint8Array): Buffer {
   return finished(dumpInPieces(undefined, value));
@@ -48,14 +57,13 @@ export function encodeCollectionDump(of: Collection, fields: Uint8Array): Buffer
 /** A few milliseconds of work, of code that is not compiled yet as well. */
 const FIELDS_A_PIECE = 5_000;
 const CHECKED_BYTES_A_PIECE = 128 * 1024;
-const UNPACKED_BYTES_A_PIECE = 256 * 1024;
 
 /** The dump of a string, or of a collection in the form of fields.ts, made a piece at a time. */
 export function* dumpInPieces(of: Collection | undefined, value: Uint8Array): Generator<undefined, Buffer, undefined> {
   const dump =
     of === undefined ? writeString(value) : of === 'hash' ? yield* writeHash(value) : yield* writeElements(of, value);
   const end = dump.length - FOOTER_BYTES;
-  dump.writeUInt16LE(VERSION, end);
+  dump.writeUInt16LE(of === 'stream' ? STREAM_VERSION : VERSION, end);
   const checksum = new Crc64();
   yield* addInPieces(checksum, dump.subarray(0, end + 2));
   dump.writeBigUInt64LE(checksum.value, end + 2);
@@ -116,8 +124,8 @@ function* writeHash(fields: Uint8Array): Generator<undefined, Buffer, undefined>
 }
 
 /** Scores as Redis wrote them in the first place: every version reads them. */
-function* writeElements(of: Collection, fields: Uint8Array): Generator<undefined, Buffer, undefined> {
-  if (of !== 'set' && of !== 'zset' && of !== 'list') throw new DumpError('ERR streams cannot be dumped');
+function* writeElements(of: Exclude<Collection, 'hash'>, fields: Uint8Array): Generator<undefined, Buffer, undefined> {
+  if (of === 'stream') return Buffer.concat([...(yield* writeStream(fields)), new Uint8Array(FOOTER_BYTES)]);
   const elements = elementsIn(of, fields);
   const parts = [Uint8Array.of(TYPE[of]), lengthBytes(elements.length)];
   for (const [i, { bytes, score }] of elements.entries()) {
@@ -128,30 +136,28 @@ function* writeElements(of: Collection, fields: Uint8Array): Generator<undefined
   return Buffer.concat([...parts, new Uint8Array(FOOTER_BYTES)]);
 }
 
-const INFINITE_SCORES: ReadonlyMap<number, number> = new Map([
-  [254, Infinity],
-  [255, -Infinity],
-]);
-
 function scoreText(score: number): Buffer {
   for (const [sign, value] of INFINITE_SCORES) if (value === score) return Buffer.of(sign);
   const text = doubleText(score);
   return Buffer.from(String.fromCharCode(text.length) + text, 'latin1');
 }
 
-/** @throws DumpError */
-export function decodeDump(dump: Buffer): DumpedValue {
-  return finished(decodeInPieces(dump));
+/** @param mostBytes of what is unpacked. @throws DumpError */
+export function decodeDump(dump: Buffer, mostBytes?: number): DumpedValue {
+  return finished(decodeInPieces(dump, mostBytes));
 }
 
 /** A string of any length is read a piece at a time. @throws DumpError */
-export function* decodeInPieces(dump: Buffer): Generator<undefined, DumpedValue, undefined> {
+export function* decodeInPieces(
+  dump: Buffer,
+  mostBytes: number = LIMITS.maxValueBytes,
+): Generator<undefined, DumpedValue, undefined> {
   const end = dump.length - FOOTER_BYTES;
   if (end < 2) throw badChecksum();
   const checksum = new Crc64();
   yield* addInPieces(checksum, dump.subarray(0, end + 2));
   if (dump.readBigUInt64LE(end + 2) !== checksum.value) throw badChecksum();
-  const body = new DumpReader(dump.subarray(1, end));
+  const body = new DumpReader(dump.subarray(1, end), mostBytes);
   switch (dump[0]) {
     case TYPE.string: {
       const string = body.next();
@@ -189,8 +195,12 @@ export function* decodeInPieces(dump: Buffer): Generator<undefined, DumpedValue,
     }
     case TYPE['list of listpacks']:
       return collectionOf('list', elementsOfParts(body));
+    case STREAM_TYPES.first:
+    case STREAM_TYPES.withCounts:
+    case STREAM_TYPES.withActivity:
+      return { of: 'stream', fields: readStream(body, dump[0]) };
     default:
-      throw new DumpError('ERR only strings, hashes, sets, sorted sets and lists can be restored');
+      throw new DumpError('ERR only strings, hashes, sets, sorted sets, lists and streams can be restored');
   }
 }
 
@@ -235,188 +245,12 @@ function scoredOf(items: readonly Uint8Array[]): DumpedValue {
   return sortedSetOf(fieldsOf(items).map(({ name, value }) => ({ bytes: name, score: scoreIn(value) })));
 }
 
-function scoreIn(text: Uint8Array): number {
-  const score = parseDouble(Buffer.from(text).toString('latin1'));
-  if (score === undefined) throw badFormat();
-  return score;
-}
-
-function inList(list: Uint8Array, itemsOf: typeof itemsOfListpack): readonly Uint8Array[] {
-  try {
-    return itemsOf(Buffer.from(list.buffer, list.byteOffset, list.length));
-  } catch (error) {
-    throw error instanceof BrokenList ? badFormat() : error;
-  }
-}
-
 function fieldsOf(items: readonly Uint8Array[]): readonly Field[] {
   if (items.length === 0 || items.length % 2 !== 0) throw badFormat();
   return Array.from({ length: items.length / 2 }, (_, i) => ({
     name: items[2 * i] ?? EMPTY_BYTES,
     value: items[2 * i + 1] ?? EMPTY_BYTES,
   }));
-}
-
-interface Packed {
-  readonly input: Buffer;
-  /** Of what is in it. */
-  readonly length: number;
-}
-
-/** Strings one behind the other. Together they are no longer unpacked than a value may be. */
-class DumpReader {
-  private readonly bytes: Buffer;
-  private at = 0;
-  private unpackedBytes = 0;
-
-  constructor(bytes: Buffer) {
-    this.bytes = bytes;
-  }
-
-  length(): number {
-    const { length, next } = readLength(this.bytes, this.at);
-    this.at = next;
-    return length;
-  }
-
-  string(): Uint8Array {
-    const string = this.next();
-    return string instanceof Uint8Array ? string : finished(unpack(string));
-  }
-
-  next(): Uint8Array | Packed {
-    const { bytes, at } = this;
-    const first = bytes[at] ?? 0;
-    const width = INTEGER_BYTES.get(first);
-    if (width !== undefined) {
-      if (at + 1 + width > bytes.length) throw badFormat();
-      this.at += 1 + width;
-      return Buffer.from(String(bytes.readIntLE(at + 1, width)));
-    }
-    if (first === 0xc3) {
-      this.at++;
-      const packedBytes = this.length();
-      const length = this.length();
-      this.unpackedBytes += length;
-      if (this.unpackedBytes > LIMITS.maxValueBytes)
-        throw new DumpError(`ERR a value has at most ${LIMITS.maxValueBytes} bytes`);
-      return { input: this.take(packedBytes), length };
-    }
-    return this.take(this.length());
-  }
-
-  /** Nothing is behind them. */
-  strings(count: number): readonly Uint8Array[] {
-    const strings: Uint8Array[] = [];
-    for (let left = count; left > 0; left--) strings.push(this.string());
-    this.mustEnd();
-    return strings;
-  }
-
-  scoreInText(): number {
-    const [sign = 0] = this.take(1);
-    return INFINITE_SCORES.get(sign) ?? scoreIn(this.take(sign));
-  }
-
-  double(): number {
-    const score = this.take(8).readDoubleLE();
-    if (Number.isNaN(score)) throw badFormat();
-    return score;
-  }
-
-  /** Nothing is behind it. */
-  last(): Uint8Array {
-    const string = this.string();
-    this.mustEnd();
-    return string;
-  }
-
-  mustEnd(): void {
-    if (this.at !== this.bytes.length) throw badFormat();
-  }
-
-  private take(length: number): Buffer {
-    const end = this.at + length;
-    if (end > this.bytes.length) throw badFormat();
-    const taken = this.bytes.subarray(this.at, end);
-    this.at = end;
-    return taken;
-  }
-}
-
-const INTEGER_BYTES: ReadonlyMap<number, number> = new Map([
-  [0xc0, 1],
-  [0xc1, 2],
-  [0xc2, 4],
-]);
-
-function lengthBytes(length: number): Uint8Array {
-  const bytes = new Uint8Array(lengthOfLength(length));
-  writeLength(bytes, 0, length);
-  return bytes;
-}
-
-const lengthOfLength = (length: number): number => (length < 1 << 6 ? 1 : length < 1 << 14 ? 2 : 5);
-
-/** @returns where it ends */
-function writeLength(target: Uint8Array, at: number, length: number): number {
-  if (length < 1 << 6) {
-    target[at] = length;
-    return at + 1;
-  }
-  if (length < 1 << 14) {
-    target[at] = 0x40 | (length >> 8);
-    target[at + 1] = length & 0xff;
-    return at + 2;
-  }
-  target[at] = 0x80;
-  for (let i = 1; i <= 4; i++) target[at + i] = length >>> (8 * (4 - i));
-  return at + 5;
-}
-
-function readLength(bytes: Buffer, at: number): { readonly length: number; readonly next: number } {
-  const first = bytes[at] ?? 0xff;
-  const width = first >> 6 === 0 ? 1 : first >> 6 === 1 ? 2 : first === 0x80 ? 5 : first === 0x81 ? 9 : Infinity;
-  if (at + width > bytes.length) throw badFormat();
-  const length =
-    width === 1
-      ? first
-      : width === 2
-        ? bytes.readUInt16BE(at) & 0x3fff
-        : width === 5
-          ? bytes.readUInt32BE(at + 1)
-          : Number(bytes.readBigUInt64BE(at + 1));
-  return { length, next: at + width };
-}
-
-/** LZF: a byte below 32 is followed by one more byte than it says, any other is the beginning of a reference to what was unpacked. */
-function* unpack({ input, length }: Packed): Generator<undefined, Uint8Array, undefined> {
-  const output = length === 0 ? EMPTY_BYTES : new Uint8Array(length);
-  let to = 0;
-  let pieceEnd = UNPACKED_BYTES_A_PIECE;
-  for (let from = 0; from < input.length;) {
-    if (to >= pieceEnd) {
-      pieceEnd += UNPACKED_BYTES_A_PIECE;
-      yield;
-    }
-    const control = input[from++] ?? 0;
-    if (control < 32) {
-      const count = control + 1;
-      if (from + count > input.length || to + count > output.length) throw badFormat();
-      output.set(input.subarray(from, from + count), to);
-      from += count;
-      to += count;
-      continue;
-    }
-    const long = control >> 5 === 7 ? (input[from++] ?? 0) : 0;
-    const count = (control >> 5) + long + 2;
-    let source = to - ((control & 0x1f) << 8) - (input[from++] ?? 0) - 1;
-    if (source < 0 || to + count > output.length || from > input.length) throw badFormat();
-    // Byte by byte: it may reach into what it writes itself.
-    for (const stop = to + count; to < stop;) output[to++] = output[source++] ?? 0;
-  }
-  if (to !== output.length) throw badFormat();
-  return output;
 }
 
 /**

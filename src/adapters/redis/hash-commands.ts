@@ -1,15 +1,16 @@
 /** Commands for hashes. Each is about one key, so that all of them can be parts of transactions. */
 import { EMPTY_BYTES } from '../../base/bytes.js';
-import { LIMITS } from '../../base/limits.js';
 import { isForNoNumber } from '../../store/commands/increment.js';
 import { type Field, fieldsIn as decodeFields } from '../../store/hashes/fields.js';
 import { valuesIn } from '../../store/hashes/hash-answers.js';
 import { parseDecimal } from '../../store/number-values.js';
 import type { HashChange } from '../../store/requests.js';
 import { arg, CommandError, int64, randomCount, wrongType, type Command, type CommandFlag } from './command.js';
+import { courseCommand, runCourse } from './collections/collection-command.js';
+import { pickedAmong, randomFields } from './collections/random-fields.js';
 import { scanFields } from './collections/scan-fields.js';
-import { ask, type Plan } from './plan.js';
-import { toCommand, type CommandRow } from './planned-command.js';
+import { ask, type Course, type Plan } from './plan.js';
+import { carryOut, toCommand, type CommandRow } from './planned-command.js';
 import type { KvAnswer } from '../../service/ask.js';
 import { type FieldPart, repliedFields } from './large-replies.js';
 import { OK, type Reply } from './replies.js';
@@ -75,48 +76,23 @@ function refusedFor(kind: string, tooLarge: string): Plan['refused'] {
   };
 }
 
-function random(args: readonly Buffer[]): Plan {
-  if (args.length === 1) return getAll(args, (fields) => anyOf(fields)?.name ?? null);
+/** How many fields are asked for, and how they are told. */
+function randomQuery(args: readonly Buffer[]): readonly [count: number, tell: (picked: readonly Field[]) => Reply] {
+  if (args.length === 1) return [1, ([field]) => field?.name ?? null];
   const { count, withValues } = randomCount(args, 'withvalues');
-  return getAll(args, (fields) => {
-    const picked = count < 0 ? withRepeats(fields, -count) : shuffled(fields).slice(0, count);
-    if (!withValues) return picked.map(({ name }) => name);
-    return { type: 'pairs', entries: picked.map(({ name, value }) => [name, value] as const) };
-  });
+  if (!withValues) return [count, (picked) => picked.map(({ name }) => name)];
+  return [count, (picked) => ({ type: 'pairs', entries: picked.map(({ name, value }) => [name, value] as const) })];
 }
 
-function anyOf(fields: readonly Field[]): Field | undefined {
-  return fields[Math.floor(Math.random() * fields.length)];
+function* random(args: readonly Buffer[]): Course {
+  const [count, tell] = randomQuery(args);
+  return tell(yield* randomFields(arg(args, 0), 'hash', count));
 }
 
-/** Bounded as other answers with many values are. */
-function withRepeats(fields: readonly Field[], count: number): readonly Field[] {
-  const picked: Field[] = [];
-  let bytes = 0;
-  while (picked.length < count) {
-    const field = anyOf(fields);
-    if (field === undefined) break;
-    picked.push(field);
-    bytes += field.name.length + field.value.length + REPLY_BYTES;
-    if (bytes > LIMITS.maxRedisKeysReplyBytes) {
-      throw new CommandError(`ERR the fields have more than ${LIMITS.maxRedisKeysReplyBytes} bytes; ask for fewer`);
-    }
-  }
-  return picked;
-}
-
-/** Of a field in a reply, beside its own. */
-const REPLY_BYTES = 16;
-
-/** Fisher and Yates. */
-function shuffled(fields: readonly Field[]): Field[] {
-  const order = [...fields];
-  for (let i = order.length - 1; i > 0; i--) {
-    const j = Math.floor(Math.random() * (i + 1));
-    const [a, b] = [order[i], order[j]];
-    if (a !== undefined && b !== undefined) [order[i], order[j]] = [b, a];
-  }
-  return order;
+/** As nodes of release 0.2.0 can be asked. */
+function randomOfAll(args: readonly Buffer[]): Plan {
+  const [count, tell] = randomQuery(args);
+  return getAll(args, (fields) => tell(pickedAmong([...fields], count)));
 }
 
 const length = (args: readonly Buffer[]): Plan =>
@@ -206,11 +182,16 @@ const ROWS: readonly CommandRow[] = [
     summary: 'Adds to a decimal number in a field',
     plan: addDecimal,
   },
-  {
-    ...{ name: 'hrandfield', arity: -2, flags: ['readonly'], since: '6.2.0', usage: 'key [count [WITHVALUES]]' },
-    summary: 'Fields at random; it reads the whole hash. A negative count may give one several times',
-    plan: random,
-  },
 ];
 
-export const HASH_COMMANDS: readonly Command[] = ROWS.map((row) => toCommand('hash', row));
+const RANDOM_FIELD: Command = courseCommand('hash', {
+  ...{ name: 'hrandfield', arity: -2, flags: ['readonly'], since: '6.2.0', usage: 'key [count [WITHVALUES]]' },
+  summary: 'Fields at random. A negative count may give one several times',
+  course: random,
+  run: (client, args) =>
+    client.node.service.hasDatabases
+      ? runCourse(client, RANDOM_FIELD, args)
+      : carryOut(client.requests, randomOfAll(args)),
+});
+
+export const HASH_COMMANDS: readonly Command[] = [...ROWS.map((row) => toCommand('hash', row)), RANDOM_FIELD];

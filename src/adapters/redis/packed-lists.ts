@@ -2,6 +2,8 @@
  * How Redis writes small collections: all items in one packed list, integers as such. Since version 7 that is a listpack, before it was a ziplist. Small sets
  * of integers have a list of their own.
  */
+import { ByteWriter } from '../../base/byte-writer.js';
+
 /** The bytes of a packed list are not what they should be. */
 export class BrokenList extends Error {}
 
@@ -57,8 +59,34 @@ function listpackItem(bytes: Buffer, at: number): Item {
   const first = bytes.readUInt8(at);
   const item = readListpack(bytes, at, first);
   const length = item.next - at;
-  const lengthBytes = length < 1 << 7 ? 1 : length < (1 << 14) - 1 ? 2 : length < (1 << 21) - 1 ? 3 : 4;
-  return { value: item.value, next: item.next + lengthBytes };
+  return { value: item.value, next: item.next + backLengthBytes(length) };
+}
+
+function backLengthBytes(length: number): number {
+  return length < 1 << 7 ? 1 : length < (1 << 14) - 1 ? 2 : length < (1 << 21) - 1 ? 3 : 4;
+}
+
+/** The inverse of `itemsOfListpack`. Integers have 64 bits with a sign. */
+export function encodeListpack(items: readonly (Uint8Array | bigint)[]): Uint8Array {
+  // The highest count says that they have to be counted.
+  const count = Math.min(items.length, 0xffff);
+  const writer = new ByteWriter()
+    .int32(0)
+    .uint8(count)
+    .uint8(count >> 8);
+  for (const item of items) {
+    const start = writer.length;
+    if (typeof item !== 'bigint')
+      (item.length < 0x40 ? writer.uint8(0x80 | item.length) : writer.uint8(0xf0).int32(item.length)).raw(item);
+    else if (item >= 0n && item < 0x80n) writer.uint8(Number(item));
+    else writer.uint8(0xf4).int64(item);
+    const length = writer.length - start;
+    const last = backLengthBytes(length) - 1;
+    for (let i = last; i >= 0; i--) writer.uint8(((length >>> (7 * i)) & 0x7f) | (i < last ? 0x80 : 0));
+  }
+  const bytes = writer.uint8(END).finish();
+  new DataView(bytes.buffer).setUint32(0, bytes.length, true);
+  return bytes;
 }
 
 function readListpack(bytes: Buffer, at: number, first: number): Item {

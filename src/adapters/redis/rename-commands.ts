@@ -1,19 +1,21 @@
 /**
  * RENAME, RENAMENX, COPY and MOVE.
  *
- * Keys that are together are changed in one step, where they are. Others, and large values, are copied first, and then the source is deleted if it
+ * Keys that are together are changed in one step, where they are. Others, large strings and large copies are copied first, and then the source is deleted if it
  * is still as it was copied: whoever dies in between leaves both, never none.
  */
 import { setImmediate } from 'node:timers/promises';
-import { asDcacheError, DcacheError } from '../../base/errors.js';
+import { asDcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import type { Ask, KvAnswer } from '../../service/ask.js';
 import { NOT_YET } from '../../service/by-old-requests.js';
+import { readInPages } from '../../service/whole-collections.js';
 import { databaseOf, keyIn, nameOf } from '../../store/databases.js';
 import type { Collection } from '../../store/collection.js';
-import { fieldsIn } from '../../store/hashes/fields.js';
+import { eachFieldIn, type Field, fieldsIn } from '../../store/hashes/fields.js';
 import { anyIn } from '../../store/hashes/hash-answers.js';
 import { ALWAYS, type Condition, FOREVER, type KeyRequest, type Lifetime, type SeenKey } from '../../store/requests.js';
+import { putCollection } from './collections/put-collection.js';
 import { arg, type Command, CommandError, ONE_KEY, syntaxError, word } from './command.js';
 import { carryOutAtOnce } from './commands-at-once.js';
 import { databaseNumber, requireDatabase } from './database-number.js';
@@ -96,6 +98,7 @@ function* go({ from, to, moves, replaces, tell }: Transfer): Course {
 
 /** Of a value that others go on changing. */
 const MOST_TRIES = 1_000;
+const BYTES_A_TRY = 16 * 1024;
 
 interface Copied {
   /** Undefined: a string. */
@@ -147,15 +150,19 @@ export async function inSteps(ask: Ask, { from, to, moves, replaces }: Omit<Tran
     if (from.equals(to)) return replaces ? 'done' : 'occupied';
     const { version, expiresAtMs, valueBytes, fieldCount } = source;
     const of = fieldCount === undefined ? undefined : (source.of ?? 'hash');
-    if (of !== undefined && valueBytes > LIMITS.maxTransactionBytes) throw tooLarge(valueBytes);
-    const found = await valueOf(ask, from, of);
+    // Each try of a large one takes long.
+    if (of !== undefined) tries += Math.floor(valueBytes / BYTES_A_TRY);
+    const found =
+      of !== undefined && valueBytes > LIMITS.maxValueBytes
+        ? await readInPages(ask, from, of)
+        : await valueOf(ask, from, of);
     if (found?.version !== version) continue;
     const condition: Condition = replaces
       ? ALWAYS
       : outdated === undefined
         ? { type: 'absent' }
         : { type: 'version', version: outdated.version };
-    const written = await write(ask, to, { of, value: found.value }, expiresAtMs, condition);
+    const written = await write(ask, to, of, found, expiresAtMs, condition);
     if (written === undefined) return 'occupied';
     if (!moves) return 'done';
     const unchanged = [{ key: from, version, expiresAtMs }];
@@ -167,11 +174,6 @@ export async function inSteps(ask: Ask, { from, to, moves, replaces }: Omit<Tran
   throw new CommandError(
     'ERR the key changes faster than it can be copied; it is still there, and perhaps a copy of it',
   );
-}
-
-function tooLarge(bytes: number): CommandError {
-  const most = LIMITS.maxTransactionBytes;
-  return new CommandError(`ERR the value has ${bytes} bytes, at most ${most} are copied or renamed; nothing is done`);
 }
 
 /** Undefined: it is no such value any more. */
@@ -200,12 +202,13 @@ async function valueOf(
 async function write(
   ask: Ask,
   key: Uint8Array,
-  copied: Copied,
+  of: Collection | undefined,
+  copied: { readonly value: Uint8Array } | { readonly fields: readonly Field[] },
   expiresAtMs: number | null,
   condition: Condition,
 ): Promise<number | undefined> {
   const lifetime = lifetimeUntil(expiresAtMs);
-  if (copied.of === undefined) {
+  if (of === undefined && 'value' in copied) {
     const set = await ask({ type: 'set', key, value: copied.value, lifetime, condition, returnOld: false });
     return set.type === 'set' && set.applied ? set.version : undefined;
   }
@@ -213,10 +216,8 @@ async function write(
     condition.type === 'always'
       ? []
       : [condition.type === 'version' ? { key, version: condition.version, expiresAtMs } : missing(key)];
-  const answer = await ask({ type: 'transaction', key, unchanged, requests: writesOf(key, copied, lifetime) });
-  const changed = answer.type === 'transaction' ? answer.replies?.[1] : undefined;
-  if (changed?.type === 'rejected') throw new DcacheError(changed.code, changed.message);
-  return changed?.type === 'change-hash' ? changed.version : undefined;
+  const fields = 'value' in copied ? eachFieldIn(copied.value) : copied.fields;
+  return putCollection(ask, key, { of: of ?? 'hash', fields, lifetime }, unchanged);
 }
 
 function missing(key: Uint8Array): SeenKey {
@@ -231,7 +232,7 @@ const ROWS: readonly Row[] = [
   {
     ...{ name: 'rename', arity: 3, flags: ['write'], since: '1.0.0', usage: 'key newkey' },
     summary:
-      'Gives a value another key, whatever that has had: in one step for keys of one slot and values of up to 1 MiB',
+      'Gives a value another key, whatever that has had: in one step for keys of one slot, but for strings above 1 MiB',
     transfer: rename(true),
   },
   {

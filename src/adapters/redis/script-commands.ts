@@ -1,12 +1,15 @@
 /** Scripts in Lua, about keys that they declare and others that lie with them. They run where their keys are decided (scripts/script-runner.ts), all at once or not at all. */
+import { createHash } from 'node:crypto';
+import { EMPTY_BYTES } from '../../base/bytes.js';
 import { DcacheError } from '../../base/errors.js';
-import type { Ask, KvAnswer } from '../../service/ask.js';
-import type { KeyRequest, Script } from '../../store/requests.js';
-import { KeyNeeded, type ScriptAnswer, type ScriptedTransaction, type ScriptEngine } from '../../store/scripts.js';
+import type { Ask } from '../../service/ask.js';
+import type { Script } from '../../store/requests.js';
+import { KeyNeeded, type ScriptAnswer, type ScriptEngine } from '../../store/scripts.js';
 import { mayUseChannel } from '../pubsub/rights.js';
 import { arg, CommandError, crossSlot, int64, NO_KEYS, word, type Command, type CommandFlag } from './command.js';
 import { forEachKey } from './many-keys.js';
 import { failureReply } from './outcomes.js';
+import { askProgram, runInTurn } from './programs-in-turn.js';
 import type { RedisClient } from './redis-client.js';
 import { CHANNEL_NOT_ALLOWED } from './pubsub-commands.js';
 import { errorReply, OK, type Reply } from './replies.js';
@@ -84,7 +87,7 @@ function callOf(client: RedisClient, args: readonly Buffer[], isReadOnly: boolea
 /** @param ask if its turn has come already */
 async function run(call: Call, text: Buffer, ask?: Ask): Promise<Reply> {
   // Its messages have their place as a PUBLISH has: behind all that the connection has asked before, ahead of the rest.
-  if (ask === undefined && mayPublish(text)) return call.client.requests.alone((askNow) => run(call, text, askNow));
+  if (ask === undefined && factsOf(text).mayPublish) return call.client.requests.alone((askNow) => run(call, text, askNow));
   try {
     const { reply, messages } = messagesIn(await execute(call, text, ask));
     const { client } = call;
@@ -101,16 +104,6 @@ async function run(call: Call, text: Buffer, ask?: Ask): Promise<Reply> {
   }
 }
 
-/** By the texts that a node keeps: to search a long one takes longer than to run a short one. */
-const PUBLISHING = new WeakMap<Buffer, boolean>();
-
-/** Nodes of older releases cannot read a program that says so, and have nothing to publish with. */
-function mayPublish(text: Buffer): boolean {
-  const found = PUBLISHING.get(text) ?? /publish/i.test(text.toString('latin1'));
-  PUBLISHING.set(text, found);
-  return found;
-}
-
 async function execute(call: Call, text: Buffer, ask?: Ask): Promise<Uint8Array> {
   const { client, database, keys, args, readsOnly } = call;
   const { owners, service, scripts } = client.node;
@@ -119,31 +112,49 @@ async function execute(call: Call, text: Buffer, ask?: Ask): Promise<Uint8Array>
     prefixes: client.visitor.user?.prefixes ?? [],
   };
   const { protocol } = client;
-  const program = encodeProgram({
-    text,
-    args,
-    protocol,
-    mayPublish: mayPublish(text),
-    ...(service.hasDatabases && { scope }),
-  });
-  const script: Script = { program, readsOnly };
-  const [declared] = keys;
-  const key = declared ?? runWithoutKeys(scripts.engine, script);
+  const { digest, mayPublish } = factsOf(text);
+  const scriptWith = (sent: Uint8Array): Script => {
+    const program = service.hasDatabases
+      ? { text: sent, args, protocol, mayPublish, scope }
+      : { text: sent, args, protocol, mayPublish };
+    return { program: encodeProgram(program), readsOnly };
+  };
+  const key = keys[0] ?? runWithoutKeys(scripts.engine, scriptWith(text));
   if (!(key instanceof Uint8Array)) return key.told;
   if (!service.areTogether(keys)) throw crossSlot(owners);
-  const named = declared === undefined ? [key] : keys;
-  const requests: readonly KeyRequest[] = named.map((each) => ({ type: 'get', key: each, hash: { type: 'any' } }));
-  const usesOneKey = keys.length === 1 && (!service.hasDatabases || scripts.plain.has(text));
-  const answer = await askInTurn(
-    client,
-    { type: 'transaction', key, unchanged: [], requests, script },
-    usesOneKey,
-    ask,
-  );
-  if (answer.type !== 'transaction' || answer.told === undefined) {
-    throw new DcacheError('INTERNAL', 'a script was answered without what it has told');
+  const named = keys.length === 0 ? [key] : keys;
+  if (ask !== undefined) return askProgram(ask, named, scriptWith(text));
+  const script = scriptWith(digest === '' ? text : EMPTY_BYTES);
+  return runInTurn(client, {
+    program: script.program,
+    readsOnly,
+    digest,
+    keys: named,
+    usesOneKey: keys.length === 1 && (!service.hasDatabases || scripts.plain.has(text)),
+    resultOf: (told) => told,
+    byItself: (askNow) => askProgram(askNow, named, digest === '' ? script : scriptWith(text)),
+  });
+}
+
+interface TextFacts {
+  /** By which it travels; empty if it is short, and does so itself. */
+  readonly digest: string;
+  /** Nodes of older releases cannot read a program that says so, and have nothing to publish with. */
+  readonly mayPublish: boolean;
+}
+
+const SHORT_TEXT_BYTES = 512;
+/** For as long as a text is kept. */
+const FACTS = new WeakMap<Buffer, TextFacts>();
+
+function factsOf(text: Buffer): TextFacts {
+  let facts = FACTS.get(text);
+  if (facts === undefined) {
+    const digest = text.length <= SHORT_TEXT_BYTES ? '' : createHash('sha1').update(text).digest('hex');
+    facts = { digest, mayPublish: /publish/i.test(text.toString('latin1')) };
+    FACTS.set(text, facts);
   }
-  return answer.told;
+  return facts;
 }
 
 /** One that declares no keys runs here, up to the first that it uses: that one says where it belongs, to begin anew. */
@@ -158,17 +169,6 @@ function runWithoutKeys(engine: ScriptEngine, script: Script): ScriptAnswer | Ui
     if (error instanceof KeyNeeded) return error.key;
     throw error;
   }
-}
-
-/** One that may use several keys has its place behind and before whatever concerns any of them. @param ask if its turn has come already */
-function askInTurn(
-  { requests }: RedisClient,
-  request: ScriptedTransaction,
-  usesOneKey: boolean,
-  ask?: Ask,
-): Promise<KvAnswer> {
-  if (ask !== undefined) return ask(request);
-  return usesOneKey ? requests.execute(request) : requests.alone((askNow) => askNow(request));
 }
 
 function evaluate(isReadOnly: boolean) {

@@ -67,7 +67,7 @@ async function execute(client: RedisClient): Promise<Reply> {
   }
   if (watched.length > 0) {
     // What is seen unchanged now may be changed before the first write.
-    const changes = !isAboutKeys || requests.some(isWrite);
+    const changes = !isAboutKeys || queued.some((each) => each.isWrite);
     if (changes && !service.hasTransactions) throw new CommandError(`ERR ${NOT_YET}`);
     if (changes) throw areTogether ? onlyKeys() : crossSlot(client.node.owners);
     if (!(await areUnchanged(client, watched))) return NOTHING_DONE;

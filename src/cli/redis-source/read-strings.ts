@@ -6,7 +6,7 @@
 import { LIMITS } from '../../base/limits.js';
 import { mostFieldBytes } from '../../client/hashes.js';
 import { decodeDump, DumpError } from '../../adapters/redis/dump-format.js';
-import type { Collection } from '../../store/collection.js';
+import { type Collection, COLLECTIONS } from '../../store/collection.js';
 import { type Field, fieldBytes } from '../../store/hashes/fields.js';
 import type { Question, RedisConnection } from './connection.js';
 import type { LeftOut } from './left-out.js';
@@ -156,7 +156,7 @@ async function sortTypes(
   for (const [i, key] of keys.entries()) {
     const type = types[i];
     if (type instanceof Error) throw replyProblem(connection.name, type);
-    const of = READ_COLLECTIONS.find((known) => known === type);
+    const of = COLLECTIONS.find((known) => known === type);
     if (of !== undefined) collections.push({ key, of });
     // Else it has ended, or is a string by now.
     else if (type !== 'none' && type !== 'string') leftOut.addType(String(type));
@@ -173,8 +173,6 @@ function problemOf(key: Buffer, valueBytes: number): string | undefined {
   return `the value has ${valueBytes} bytes, at most ${LIMITS.maxValueBytes} are allowed`;
 }
 
-const READ_COLLECTIONS: readonly Collection[] = ['hash', 'set', 'zset', 'list'];
-
 /** All that is not a hash: as it is at one moment. Undefined as for that. */
 async function readDump(
   connection: RedisConnection,
@@ -184,15 +182,12 @@ async function readDump(
   const dump = await connection.askOne(['dumpBuffer', key]);
   if (!Buffer.isBuffer(dump)) return undefined;
   try {
-    const dumped = decodeDump(dump);
+    const dumped = decodeDump(dump, Infinity);
     // Something else by now.
     if (dumped.of === undefined || dumped.of === 'hash') return undefined;
-    const bytes = dumped.fields.reduce((sum, field) => sum + fieldBytes(field), 0);
     const largest = dumped.fields.reduce((most, field) => Math.max(most, fieldBytes(field)), 0);
-    const problem =
-      problemOf(key, bytes) ?? (largest > mostFieldBytes(key) ? `an element has about ${largest} bytes` : undefined);
-    if (problem === undefined) return dumped.fields;
-    leftOut.addRefused(key, problem);
+    if (largest <= mostFieldBytes(key)) return dumped.fields;
+    leftOut.addRefused(key, `an element has about ${largest} bytes`);
   } catch (error) {
     if (!(error instanceof DumpError)) throw error;
     leftOut.addRefused(key, error.message);
@@ -214,7 +209,6 @@ async function readHash(
 ): Promise<readonly Field[] | undefined> {
   const fields = new Map<string, Field>();
   const most = mostFieldBytes(key);
-  let bytes = 0;
   let cursor = '0';
   do {
     const page = await connection.askOne(['hscanBuffer', key, cursor, 'COUNT', PAGE_FIELDS]);
@@ -228,11 +222,6 @@ async function readHash(
         return undefined;
       }
       fields.set(name.toString('latin1'), field);
-      bytes += fieldBytes(field);
-    }
-    if (bytes > LIMITS.maxValueBytes) {
-      leftOut.addRefused(key, `the hash has more than ${LIMITS.maxValueBytes} bytes`);
-      return undefined;
     }
   } while (cursor !== '0');
   return fields.size === 0 ? undefined : [...fields.values()];

@@ -13,6 +13,8 @@ import { added, incremented } from './increment.js';
 const KIND = 19;
 /** Of a sum, at most. */
 const SUM_BYTES = 330;
+/** What an edit removes may be a page: a bucket may be joined for each. */
+const REMOVED_BYTES = 512;
 
 export const changeHash = {
   kinds: [KIND],
@@ -32,7 +34,11 @@ export const changeHash = {
     throw new DcacheError('VALUE_TOO_LARGE', `${told}; nothing is done`);
   },
   isOfVersion2: () => true,
-  writtenBytes: ({ change }) => changedBytes(change).reduce((sum, bytes) => sum + bytes, 0),
+  writtenBytes: ({ change }) =>
+    (change.type === 'edit' ? change.fields.map(fieldBytes) : changedBytes(change)).reduce(
+      (sum, bytes) => sum + bytes,
+      0,
+    ),
   answeredBytes: () => 0,
   decide(keys, { key, change }) {
     if (change.type === 'take-over')
@@ -63,7 +69,7 @@ export function changedBytes(change: HashChange): readonly number[] {
     case 'remove':
       return change.names.map(({ length }) => length);
     case 'edit':
-      return [...change.fields.map(fieldBytes), ...change.names.map(({ length }) => length)];
+      return [...change.fields.map(fieldBytes), ...change.names.map(() => REMOVED_BYTES)];
     case 'take-over':
       return [];
     case 'increment':

@@ -81,11 +81,14 @@ function writeOnce(keys: Keyspace, run: readonly [ChangeHash, ...ChangeHash[]]):
   return 'type' in reply ? run.map((request) => keys.part(request)) : reply;
 }
 
-/** What the changes of hashes write, at most, whatever else is done to their keys. Changes nothing. */
-export function costOfRuns(store: SegmentStore, requests: readonly KeyRequest[]): HashCost {
-  if (!requests.some(({ type }) => type === 'change-hash')) return NO_COST;
+/** What the changes of hashes write, at most, whatever else is done to their keys, and by how much they grow. Changes nothing. */
+export function costOfRuns(
+  store: SegmentStore,
+  requests: readonly KeyRequest[],
+): HashCost & { readonly growth: number } {
+  if (!requests.some(({ type }) => type === 'change-hash')) return { ...NO_COST, growth: 0 };
   const drafts = new Map<string, HashDraft>();
-  let [bytes, records, grows] = [0, 0, false];
+  let [bytes, records, growth] = [0, 0, 0];
   for (const part of runsOf(requests)) {
     if (!isRun(part)) {
       if (part.type === 'change-hash' && part.change.type === 'take-over') {
@@ -111,9 +114,9 @@ export function costOfRuns(store: SegmentStore, requests: readonly KeyRequest[])
     // And the first record.
     bytes += draft.touchedBytes + (written + 2) * empty;
     records += written + 1;
-    grows ||= draft.valueBytes > before;
+    growth += Math.max(0, draft.valueBytes - before) + (before === 0 && draft.fieldCount > 0 ? empty : 0);
   }
-  return { bytes, records, grows };
+  return { bytes, records, grows: growth > 0, growth };
 }
 
 /** The key that the buckets of a collection bear. */

@@ -51,16 +51,27 @@ export const transaction = {
     if (refusal !== undefined) return refusal;
     const answered = requests.reduce((sum, request) => sum + fieldsAnswered(keys, request), 0);
     if (answered > LIMITS.maxTransactionBytes) return tooMuch(`answer ${answered} bytes`);
-    const { bytes } = costOfRuns(keys.segments, requests);
+    const { bytes, growth } = costOfRuns(keys.segments, requests);
     if (bytes > LIMITS.maxHashChangeBytes) {
       const told = `the transaction may write ${bytes} bytes of buckets of hashes, at most ${LIMITS.maxHashChangeBytes} are allowed`;
       return rejected('VALUE_TOO_LARGE', `${told}; nothing is done`);
     }
     // Before the look at what was seen: what has to go to make room may be among it.
-    keys.segments.admitGrowth(growthBytes(requests, bytesOf));
+    const { cap, room } = keys.segments;
+    if (cap.isLimited && cap.knowsCollections) {
+      // Pages are written anew by a pop as well, and a full store has to let that through.
+      const others = requests.filter(({ type }) => type !== 'change-hash');
+      keys.segments.admitGrowth(growth + growthBytes(others, bytesOf));
+      const ofOthers = recordsBytes(others, bytesOf);
+      room.promise(bytes + ofOthers, ofOthers);
+    } else if (cap.isLimited) keys.segments.admitGrowth(growthBytes(requests, bytesOf));
     if (!unchanged.every((seen) => isUnchanged(seen, keys.find(seen.key))))
       return { type: 'transaction', replies: null };
-    return { type: 'transaction', replies: carryOutAll(keys, requests) };
+    // Replicas of release 0.2.0 may refuse a part for want of memory, and all have to decide alike.
+    const replies = cap.knowsCollections
+      ? room.asPromised(() => carryOutAll(keys, requests))
+      : carryOutAll(keys, requests);
+    return { type: 'transaction', replies };
   },
   encode(writer, { unchanged, requests, script }) {
     assert(script === undefined, 'what a script has done is logged');
@@ -158,6 +169,14 @@ function fieldsAnswered(keys: Keyspace, request: KeyRequest): number {
 export function isUnchanged({ version, expiresAtMs }: SeenKey, now: Present | undefined): boolean {
   if (now === undefined) return version === 0;
   return now.version === version && now.expiresAtMs === (expiresAtMs ?? Infinity);
+}
+
+function recordsBytes(requests: readonly KeyRequest[], bytesOf: (key: Uint8Array) => number | undefined): number {
+  let bytes = 0;
+  for (const { request, written } of valueSteps(requests, bytesOf)) {
+    if (written !== undefined) bytes += recordBytes(RECORD_VALUE, request.key.length, written, true);
+  }
+  return bytes;
 }
 
 /** By how much all of them make what is stored larger, at most. */

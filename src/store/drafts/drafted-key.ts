@@ -33,8 +33,12 @@ export class DraftedKey implements ValueKeys {
   isReplaced = false;
   /** The store has it, though its time is over. */
   readonly isOver: boolean;
-  /** The one write that has been asked for, where it does the same at any time: an append says in few bytes what has become of a string. */
-  onlyWrite: KeyRequest | undefined;
+  /** The one write that the last script has asked for, where that says in few bytes what has become of a string. */
+  private onlyWrite: KeyRequest | undefined;
+  /** Number of that script. */
+  private writtenBy = 0;
+  /** What the scripts before it have made of a string: each value takes a version, as clients of the library count them. */
+  private earlier: KeyRequest[] | undefined;
   private readonly read: ReadKey;
 
   constructor(key: Uint8Array, read: ReadKey, timeMs: number) {
@@ -151,8 +155,22 @@ export class DraftedKey implements ValueKeys {
     throw new DcacheError('INTERNAL', 'values come to a draft whole');
   }
 
+  /** @param script its number in the draft. @param short the write, if it does the same at any time */
+  beginWrite(script: number, short?: KeyRequest): void {
+    const isNext = script !== this.writtenBy && this.isReplaced && this.content instanceof Uint8Array;
+    if (isNext) (this.earlier ??= []).push(...this.ownWrites(false));
+    this.onlyWrite = isNext || !this.isWritten ? short : undefined;
+    this.isWritten = true;
+    this.writtenBy = script;
+  }
+
   /** What makes the key what it is now, once stored collections have their fields and their names. @param isClean the store has nothing under it then */
   lastWrites(isClean: boolean): readonly KeyRequest[] {
+    const own = this.ownWrites(isClean);
+    return this.earlier === undefined || this.fields !== undefined ? own : [...this.earlier, ...own];
+  }
+
+  private ownWrites(isClean: boolean): readonly KeyRequest[] {
     const { content, fields, expiresAtMs, seen } = this;
     const { key } = seen;
     const deletion = { type: 'delete', key, condition: ALWAYS } as const;

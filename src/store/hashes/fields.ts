@@ -108,6 +108,12 @@ export function fieldsIn(bytes: Uint8Array): Field[] {
   return fields;
 }
 
+/** The same, as they are needed. */
+export function* eachFieldIn(bytes: Uint8Array): Generator<Field> {
+  const cursor = new FieldCursor(bytes);
+  while (cursor.next()) yield { name: cursor.name, value: cursor.value };
+}
+
 /** `fields` without the bytes from `start` to `end`, and with `field`, if there is one, in their place. The caller's. */
 export function replaced(fields: Uint8Array, start: number, end: number, field: Field | undefined): Uint8Array {
   const newBytes = field === undefined ? 0 : fieldBytes(field);

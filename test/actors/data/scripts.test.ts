@@ -152,10 +152,10 @@ describe('a script', () => {
 });
 
 describe('scripts', () => {
-  test('for the same key are one transaction that writes it once, and run in their order', async () => {
+  test('for the same key are one transaction, in their order', async () => {
     const scripts = Array.from({ length: 5 }, () => execute(scripted(INCR, K)));
     const proposals = await turn();
-    expect(logged(proposals)).toEqual([['set']]);
+    expect(logged(proposals)).toEqual([[Array(5).fill('increment').join(' ')]]);
     await commit(proposals);
     expect(scripts.map((script) => script())).toEqual([':1\r\n', ':2\r\n', ':3\r\n', ':4\r\n', ':5\r\n']);
   });

@@ -140,7 +140,7 @@ describe('sets, sorted sets and lists', () => {
 });
 
 test('what is damaged or of another type is refused', () => {
-  expect(() => decodeDump(dumpOf(15, 1, 0x61))).toThrow('only strings, hashes');
+  expect(() => decodeDump(dumpOf(7, 1, 0x61))).toThrow('only strings, hashes');
   // The same member twice.
   expect(() => decodeDump(dumpOf(3, 2, 1, 0x61, 1, 0x31, 1, 0x61, 1, 0x32))).toThrow('Bad data format');
   fc.assert(

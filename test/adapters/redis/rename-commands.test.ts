@@ -90,14 +90,15 @@ test('a hash goes with its time to live, whatever kind of value was there', asyn
   expect(await client.ask('EXISTS', 'a')).toBe(':0\r\n');
 });
 
-test('large strings are copied, and large hashes are refused before anything is done', async () => {
+test('large strings are copied, and large hashes are refused where nodes cannot rename them in one step', async () => {
   const large = 'v'.repeat(3_000_000);
   await client.ask('SET', 'a', large);
   expect(await client.ask('COPY', 'a', 'b')).toBe(':1\r\n');
   expect(await client.ask('GET', 'b')).toBe(`$${large.length}\r\n${large}\r\n`);
   for (const field of ['f', 'g']) await client.ask('HSET', 'h', field, large.slice(0, 700_000));
-  expect(await client.ask('RENAME', 'h', 'b')).toMatch(/^-ERR the value has \d+ bytes, at most 1048576 are copied/);
+  expect(await client.ask('RENAME', 'h', 'b')).toMatch(/^-ERR a collection of this size needs release 0\.3\.0/);
   expect(await client.ask('STRLEN', 'b')).toBe(':3000000\r\n');
+  expect(await client.ask('DBSIZE')).toBe(':2\r\n');
 });
 
 test('what is sent behind it waits until it is done', async () => {

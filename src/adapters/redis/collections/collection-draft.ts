@@ -3,6 +3,7 @@
  * runs where its key is at hand (plan.ts), so nobody sees the middle.
  */
 import { fromLatin1 } from '../../../base/bytes.js';
+import type { Ordered } from '../../../order/ordered.js';
 import type { Collection } from '../../../store/collection.js';
 import { valuesIn } from '../../../store/hashes/hash-answers.js';
 import type { KeyRequest } from '../../../store/requests.js';
@@ -10,6 +11,9 @@ import { asked, type KeyAnswer } from '../plan.js';
 
 /** A part of a course that comes to a result. */
 export type Steps<Result> = Generator<KeyRequest, Result, KeyAnswer>;
+
+/** One whose pages are fields. */
+export type Order = Ordered<KeyRequest, KeyAnswer>;
 
 /** What an order needs of them. */
 export type Fields = Pick<CollectionDraft, 'get' | 'set' | 'delete'>;

@@ -30,8 +30,7 @@ export function elementsIn(of: OfElements, fields: Uint8Array): readonly Element
       return bytes === undefined ? [] : [{ bytes, score: scoreIn(value) }];
     });
   }
-  const known: Fields = new Map(all.map(({ name, value }) => [toLatin1(name), value]));
-  return run(known, function* () {
+  return readerOf(all)(function* () {
     const list = yield* List.open(EMPTY_BYTES);
     return yield* list.slice(0, list.length);
   }).map((bytes) => ({ bytes }));
@@ -40,8 +39,7 @@ export function elementsIn(of: OfElements, fields: Uint8Array): readonly Element
 /** Those of a collection that has these elements. Until the last field is there, it seems to be empty. */
 export function fieldsOfNew(of: OfElements, elements: readonly Element[]): readonly Field[] {
   if (of === 'set') return elements.map(({ bytes }) => ({ name: bytes, value: EMPTY_BYTES }));
-  const fields: Fields = new Map();
-  run(fields, function* () {
+  return fieldsMadeBy(function* () {
     if (of === 'list') {
       const list = yield* List.open(EMPTY_BYTES);
       yield* list.push(
@@ -55,6 +53,18 @@ export function fieldsOfNew(of: OfElements, elements: readonly Element[]): reado
     for (const scored of members.sort(inOrder)) yield* set.append(scored);
     return yield* set.save();
   });
+}
+
+/** Carries out steps that read the collection with these fields. */
+export function readerOf(all: readonly Field[]): <Result>(work: () => Steps<Result>) => Result {
+  const known: Fields = new Map(all.map(({ name, value }) => [toLatin1(name), value]));
+  return (work) => run(known, work);
+}
+
+/** Those of the collection that `work` begins. */
+export function fieldsMadeBy(work: () => Steps<void>): readonly Field[] {
+  const fields: Fields = new Map();
+  run(fields, work);
   return [...fields].map(([name, value]) => ({ name: fromLatin1(name), value }));
 }
 

@@ -1,7 +1,8 @@
-/** Commands for lists: elements in an order (ordered.ts), of which a command reads and writes those pages that it is about. */
-import { EMPTY_BYTES } from '../../../base/bytes.js';
+/** Commands for lists: elements in an order (order/ordered.ts), of which a command reads and writes those pages that it is about. */
+import { bytesEqual, EMPTY_BYTES } from '../../../base/bytes.js';
 import { nameOf } from '../../../store/databases.js';
 import { valuesIn } from '../../../store/hashes/hash-answers.js';
+import { ALWAYS } from '../../../store/requests.js';
 import {
   arg,
   type Command,
@@ -20,8 +21,9 @@ import { ask, type Course, type Plan } from '../plan.js';
 import { type CommandRow, toCommand } from '../planned-command.js';
 import { OK, type Reply } from '../replies.js';
 import { type CourseRow, courseCommand } from './collection-command.js';
-import { CollectionDraft, type Steps } from './collection-draft.js';
-import { countIn, Ordered, ROOT_NAME } from './ordered.js';
+import { CollectionDraft, type Order, type Steps } from './collection-draft.js';
+import { countIn, Ordered, ROOT_NAME } from '../../../order/ordered.js';
+import { A_STEP, type Removal, removingCommand } from './removal-in-steps.js';
 
 const READ: readonly CommandFlag[] = ['readonly'];
 const WRITE: readonly CommandFlag[] = ['write', 'denyoom'];
@@ -33,9 +35,9 @@ export type End = 'left' | 'right';
 
 export class List {
   private readonly draft: CollectionDraft;
-  private readonly order: Ordered;
+  private readonly order: Order;
 
-  private constructor(draft: CollectionDraft, order: Ordered) {
+  private constructor(draft: CollectionDraft, order: Order) {
     this.draft = draft;
     this.order = order;
   }
@@ -67,6 +69,10 @@ export class List {
     return yield* this.order.remove(from, to);
   }
 
+  discard(from: number, to: number): Steps<number> {
+    return this.order.discard(from, to);
+  }
+
   *slice(from: number, to: number): Steps<Uint8Array[]> {
     return yield* this.order.slice(from, to);
   }
@@ -79,7 +85,7 @@ export class List {
       const size = Math.min(STRETCH, last - read);
       const begin = from === 'left' ? read : this.length - read - size;
       const some = yield* this.slice(begin, begin + size);
-      const places = some.flatMap((each, i) => (Buffer.compare(each, element) === 0 ? [begin + i] : []));
+      const places = some.map((each, i) => (bytesEqual(each, element) ? begin + i : -1)).filter((place) => place >= 0);
       for (const place of from === 'left' ? places : places.reverse()) found.push(place);
     }
     return found.slice(0, count);
@@ -151,18 +157,36 @@ function* trim(args: readonly Buffer[]): Course {
   rangeIn(0, args);
   const list = yield* List.open(arg(args, 0));
   const [from, to] = rangeIn(list.length, args);
-  yield* list.remove(to, list.length);
-  yield* list.remove(0, from);
+  if (from === to) {
+    yield { type: 'delete', key: arg(args, 0), condition: ALWAYS };
+    return OK;
+  }
+  yield* list.discard(to, list.length);
+  yield* list.discard(0, from);
   yield* list.save();
   return OK;
 }
+
+const TRIM_IN_STEPS: Removal = {
+  step: `local keepsFirst = ARGV[1] == '0'
+    local count = math.min(${A_STEP}, redis.call('LLEN', KEYS[1]) - (keepsFirst and ARGV[2] + 1 or -ARGV[1]))
+    if count <= 0 then return 0 end
+    redis.call('LTRIM', KEYS[1], keepsFirst and 0 or count, keepsFirst and -count - 1 or -1)
+    return count`,
+  // It says how many stay at one end.
+  isRepeatable(args) {
+    const [start, stop] = [integer(arg(args, 1)), integer(arg(args, 2))];
+    return start === 0 ? stop >= 0 : start < 0 && stop === -1;
+  },
+  reply: OK,
+};
 
 function* setAt(args: readonly Buffer[]): Course {
   const list = yield* List.open(arg(args, 0));
   if (list.length === 0) throw new CommandError('ERR no such key');
   const place = placeIn(list.length, integer(arg(args, 1)));
   if (place < 0 || place >= list.length) throw new CommandError('ERR index out of range');
-  yield* list.remove(place, place + 1);
+  yield* list.discard(place, place + 1);
   yield* list.insert(place, arg(args, 2));
   yield* list.save();
   return OK;
@@ -187,7 +211,7 @@ function* removeEqual(args: readonly Buffer[]): Course {
   const places = yield* list.find(arg(args, 2), { from, count: count === 0 ? Infinity : Math.abs(count) });
   // From the end, so that the places before stay what they are.
   places.sort((a, b) => b - a);
-  for (const place of places) yield* list.remove(place, place + 1);
+  for (const place of places) yield* list.discard(place, place + 1);
   yield* list.save();
   return places.length;
 }
@@ -319,11 +343,6 @@ const COURSES: readonly CourseRow[] = [
     course: range,
   },
   {
-    ...{ name: 'ltrim', arity: 4, flags: ['write'], since: '1.0.0', usage: 'key start stop' },
-    summary: 'Keeps these and removes all others',
-    course: trim,
-  },
-  {
     ...{ name: 'lset', arity: 4, flags: WRITE, since: '1.0.0', usage: 'key index element' },
     summary: 'Replaces the element at a place',
     course: setAt,
@@ -367,4 +386,13 @@ const COURSES: readonly CourseRow[] = [
 export const LIST_COMMANDS: readonly Command[] = [
   ...ROWS.map((row) => toCommand('list', row)),
   ...COURSES.map((row) => courseCommand('list', row)),
+  removingCommand(
+    'list',
+    {
+      ...{ name: 'ltrim', arity: 4, flags: ['write'], since: '1.0.0', usage: 'key start stop' },
+      summary: 'Keeps the elements from one place to another, and removes all others',
+      course: trim,
+    },
+    TRIM_IN_STEPS,
+  ),
 ];

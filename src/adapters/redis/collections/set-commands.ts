@@ -1,6 +1,5 @@
 /** Commands for sets: hashes whose fields have no values. */
 import { EMPTY_BYTES, fromLatin1, toLatin1 } from '../../../base/bytes.js';
-import { LIMITS } from '../../../base/limits.js';
 import { FieldCursor } from '../../../store/hashes/fields.js';
 import { valuesIn } from '../../../store/hashes/hash-answers.js';
 import type { HashChange, HashQuestion } from '../../../store/requests.js';
@@ -26,6 +25,7 @@ import { type CommandRow, toCommand } from '../planned-command.js';
 import type { Reply } from '../replies.js';
 import { type CourseRow, courseCommand } from './collection-command.js';
 import type { Steps } from './collection-draft.js';
+import { randomFields } from './random-fields.js';
 import { scanFields } from './scan-fields.js';
 
 const READ: readonly CommandFlag[] = ['readonly', 'fast'];
@@ -65,33 +65,8 @@ const length = (args: readonly Buffer[]): Plan =>
     return fieldCount ?? 0;
   });
 
-/** Fisher and Yates, as far as it is asked for. */
-function picked(members: readonly Uint8Array[], count: number): Uint8Array[] {
-  const order = [...members];
-  const most = Math.min(count, order.length);
-  for (let i = 0; i < most; i++) {
-    const j = i + Math.floor(Math.random() * (order.length - i));
-    const [a, b] = [order[i], order[j]];
-    if (a !== undefined && b !== undefined) [order[i], order[j]] = [b, a];
-  }
-  return order.slice(0, most);
-}
-
-/** Of larger sets some are looked at. */
-const MOST_READ = 1_000;
-
-/** So many members, or all if there are fewer, each once and at random. Which ones is decided once, where the set is: replicas are told the outcome. */
 function* sample(key: Uint8Array, count: number): Steps<Uint8Array[]> {
-  const { found, fieldCount = 0, of } = yield* asked({ type: 'inspect', key });
-  if (found && of !== 'set') throw wrongType();
-  if (fieldCount <= MOST_READ || count > fieldCount / 4) return picked(yield* readAll(key), count);
-  const members = new Map<string, Uint8Array>();
-  while (members.size < count) {
-    const hash: HashQuestion = { type: 'some', at: Math.floor(Math.random() * 2 ** 32), ...SET };
-    const { value } = yield* asked({ type: 'get', key, hash });
-    for (const member of picked([...membersIn(value)], 1)) members.set(toLatin1(member), member);
-  }
-  return [...members.values()];
+  return (yield* randomFields(key, 'set', count)).map(({ name }) => name);
 }
 
 function* random(args: readonly Buffer[]): Course {
@@ -102,23 +77,8 @@ function* random(args: readonly Buffer[]): Course {
   if (count < -MAX_INT64) {
     throw new CommandError(`ERR value is out of range, value must between ${-MAX_INT64} and ${MAX_INT64}`);
   }
-  if (count >= 0n) return yield* sample(key, Number(count));
-  const members = yield* readAll(key);
-  const repeated: Uint8Array[] = [];
-  let bytes = 0;
-  while (repeated.length < Number(-count) && members.length > 0) {
-    const one = members[Math.floor(Math.random() * members.length)] ?? EMPTY_BYTES;
-    repeated.push(one);
-    bytes += one.length + REPLY_BYTES;
-    if (bytes > LIMITS.maxRedisKeysReplyBytes) {
-      throw new CommandError(`ERR the members have more than ${LIMITS.maxRedisKeysReplyBytes} bytes; ask for fewer`);
-    }
-  }
-  return repeated;
+  return yield* sample(key, Number(count));
 }
-
-/** Of a member in a reply, beside its own. */
-const REPLY_BYTES = 16;
 
 function* pop(args: readonly Buffer[]): Course {
   if (args.length > 2) throw syntaxError();

@@ -19,7 +19,8 @@ import {
 } from '../command.js';
 import { asked, type Course } from '../plan.js';
 import type { Reply } from '../replies.js';
-import { courseCommand, oneByOne, runCourse } from './collection-command.js';
+import { courseCommand, runCourse } from './collection-command.js';
+import { oneByOne } from './one-by-one.js';
 import type { Steps } from './collection-draft.js';
 import { List } from './list-commands.js';
 import { readAll } from './set-commands.js';
@@ -172,7 +173,9 @@ function sorting(
     ...row,
     ...{ arity: -2, keys: ONE_KEY, course },
     run: async (client, args): Promise<Reply> =>
-      readsOthers(args) ? oneByOne(client, course(args)) : runCourse(client, command, args),
+      readsOthers(args)
+        ? client.requests.alone((ask) => oneByOne(ask, course(args)))
+        : runCourse(client, command, args),
   });
   return command;
 }

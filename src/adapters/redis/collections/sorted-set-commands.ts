@@ -21,7 +21,7 @@ import { type CommandRow, toCommand } from '../planned-command.js';
 import type { Reply } from '../replies.js';
 import { type CourseRow, courseCommand } from './collection-command.js';
 import type { Steps } from './collection-draft.js';
-import { countIn, ROOT_NAME } from './ordered.js';
+import { countIn, ROOT_NAME } from '../../../order/ordered.js';
 import { scanFields } from './scan-fields.js';
 import { fieldOf, memberIn, type ScoredMember, scoreIn, SortedSet } from './sorted-set.js';
 

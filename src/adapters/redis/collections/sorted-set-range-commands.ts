@@ -1,7 +1,5 @@
 /** Commands for the members of a sorted set from one place, score or name to another. */
-import { removingCommand } from './sorted-set-removal.js';
-import { DcacheError } from '../../../base/errors.js';
-import { LIMITS } from '../../../base/limits.js';
+import { removingRange } from './sorted-set-removal.js';
 import { ALWAYS } from '../../../store/requests.js';
 import { arg, type Command, type CommandFlag } from '../command.js';
 import { asked, type Course } from '../plan.js';
@@ -31,15 +29,8 @@ const count = (kind: RangeKind) =>
     };
   });
 
-/** What a member takes beside its own bytes, where it is in the order and where its score is. */
-const MEMBER_BYTES = 14;
-
 /** In place of whatever the key holds. @param members in their order */
 export function* store(key: Buffer, members: readonly ScoredMember[]): Course {
-  const bytes = members.reduce((sum, { member }) => sum + 2 * (member.length + MEMBER_BYTES), 0);
-  if (bytes > LIMITS.maxTransactionBytes) {
-    throw new DcacheError('VALUE_TOO_LARGE', `${members.length} members are too many to be stored in one step`);
-  }
   yield* asked({ type: 'delete', key, condition: ALWAYS });
   const set = yield* SortedSet.open(key);
   for (const scored of members) yield* set.append(scored);
@@ -112,21 +103,21 @@ const ROWS: readonly CourseRow[] = [
 
 export const SORTED_SET_RANGE_COMMANDS: readonly Command[] = [
   ...ROWS.map((row) => courseCommand('zset', row)),
-  removingCommand(
+  removingRange(
     {
       ...{ name: 'zremrangebyrank', arity: 4, flags: ['write'], since: '2.0.0', usage: 'key start stop' },
       summary: 'Removes members from one place to another, and tells how many',
     },
     'rank',
   ),
-  removingCommand(
+  removingRange(
     {
       ...{ name: 'zremrangebyscore', arity: 4, flags: ['write'], since: '1.2.0', usage: 'key min max' },
       summary: 'Removes those that ZRANGEBYSCORE would give: more than 10,000 step by step',
     },
     'score',
   ),
-  removingCommand(
+  removingRange(
     {
       ...{ name: 'zremrangebylex', arity: 4, flags: ['write'], since: '2.8.9', usage: 'key min max' },
       summary: 'Removes those that ZRANGEBYLEX would give: more than 10,000 step by step',

@@ -1,14 +1,14 @@
 /**
  * A sorted set: its members in the order of their scores, and of their bytes where these are equal, and beside it a field with the score of each.
  *
- *   element := score(8 bytes) member          of the order (ordered.ts)
+ *   element := score(8 bytes) member          of the order (order/ordered.ts)
  *   'm' member := score(8 bytes)              fields
  *
  * The bytes of scores compare as the numbers do: a double without its sign does, as an integer.
  */
 import { concatBytes, fromLatin1, toLatin1 } from '../../../base/bytes.js';
-import { CollectionDraft, type Steps } from './collection-draft.js';
-import { Ordered } from './ordered.js';
+import { CollectionDraft, type Order, type Steps } from './collection-draft.js';
+import { Ordered } from '../../../order/ordered.js';
 
 export interface ScoredMember {
   readonly member: Uint8Array;
@@ -17,20 +17,19 @@ export interface ScoredMember {
 
 const SCORE_BYTES = 8;
 const MEMBER = 'm';
-const BITS = new DataView(new ArrayBuffer(SCORE_BYTES));
+const BYTES = new Uint8Array(SCORE_BYTES);
+const BITS = new DataView(BYTES.buffer);
 
 /** There is one zero. */
 export function scoreBytes(score: number): Uint8Array<ArrayBuffer> {
   BITS.setFloat64(0, score === 0 ? 0 : score);
   turnOver(BITS.getInt32(0) < 0);
-  return new Uint8Array(BITS.buffer.slice(0));
+  return BYTES.slice();
 }
 
 /** @param bytes which begin with a score */
 export function scoreIn(bytes: Uint8Array): number {
-  const view = new DataView(bytes.buffer, bytes.byteOffset);
-  BITS.setInt32(0, view.getInt32(0));
-  BITS.setInt32(4, view.getInt32(4));
+  for (let i = 0; i < SCORE_BYTES; i++) BYTES[i] = bytes[i] ?? 0;
   turnOver(BITS.getInt32(0) >= 0);
   return BITS.getFloat64(0);
 }
@@ -58,9 +57,9 @@ export function memberIn(field: Uint8Array): Uint8Array | undefined {
 export class SortedSet {
   readonly key: Uint8Array;
   private readonly draft: CollectionDraft;
-  private readonly order: Ordered;
+  private readonly order: Order;
 
-  private constructor(draft: CollectionDraft, order: Ordered) {
+  private constructor(draft: CollectionDraft, order: Order) {
     this.key = draft.key;
     this.draft = draft;
     this.order = order;
@@ -124,9 +123,11 @@ export class SortedSet {
   /** How many have a lower score, or, with `andThis`, that score as well. */
   placeOfScore(score: number, andThis: boolean): Steps<number> {
     const bytes = scoreBytes(score);
-    const view = new DataView(bytes.buffer);
     // All that have it are before the next number.
-    if (andThis) view.setBigUint64(0, view.getBigUint64(0) + 1n);
+    for (let at = SCORE_BYTES - 1, carries = andThis; carries; at--) {
+      bytes[at] = (bytes[at] ?? 0) + 1;
+      carries = bytes[at] === 0;
+    }
     return this.order.placeOf(bytes);
   }
 

@@ -6,12 +6,16 @@ import { type CommandRow, toCommand } from '../planned-command.js';
 import { OK, type Reply } from '../replies.js';
 import { type CourseRow, courseCommand } from './collection-command.js';
 import type { Steps } from './collection-draft.js';
-import { countIn, ROOT_NAME } from './ordered.js';
+import { countIn, ROOT_NAME } from '../../../order/ordered.js';
+import { A_STEP, removingCommand } from './removal-in-steps.js';
 import { type Entry, Stream } from './stream.js';
 import { idOf, idText, invalidId, MAX_HALF, MAX_ID, msOf, readId, readRange } from './stream-id.js';
 
 const READ: readonly CommandFlag[] = ['readonly'];
 const WRITE: readonly CommandFlag[] = ['write', 'denyoom', 'fast'];
+
+/** Entries that are trimmed at a time with `~`, as in Redis. */
+const USUAL_LIMIT = 10_000;
 
 export const entryReply = ({ id, content }: Entry): Reply => [idText(id), content];
 
@@ -65,7 +69,7 @@ function optionsIn(args: readonly Buffer[], isAdding: boolean): AddOptions {
     throw syntaxError('LIMIT cannot be used without specifying a trimming strategy');
   }
   if (limit !== undefined && !isAbout) throw syntaxError('LIMIT cannot be used without the special ~ option');
-  return { trim: trim && { ...trim, limit: limit || Infinity }, onlyIfThere, end: i };
+  return { trim: trim && { ...trim, limit: (limit ?? (isAbout ? USUAL_LIMIT : 0)) || Infinity }, onlyIfThere, end: i };
 }
 
 function* trimBy(stream: Stream, { most, from, limit }: Trim): Steps<number> {
@@ -193,12 +197,6 @@ const COURSES: readonly CourseRow[] = [
     course: add,
   },
   {
-    ...{ name: 'xtrim', arity: -4, flags: ['write'], since: '5.0.0' },
-    usage: 'key <MAXLEN | MINID> [= | ~] threshold [LIMIT count]',
-    summary: 'Removes the oldest entries',
-    course: trim,
-  },
-  {
     ...{ name: 'xdel', arity: -3, flags: ['write', 'fast'], since: '5.0.0', usage: 'key id [id ...]' },
     summary: 'Removes entries by their names',
     course: remove,
@@ -224,4 +222,18 @@ const COURSES: readonly CourseRow[] = [
 export const STREAM_COMMANDS: readonly Command[] = [
   ...ROWS.map((row) => toCommand('stream', row)),
   ...COURSES.map((row) => courseCommand('stream', row)),
+  removingCommand(
+    'stream',
+    {
+      ...{ name: 'xtrim', arity: -4, flags: ['write'], since: '5.0.0' },
+      usage: 'key <MAXLEN | MINID> [= | ~] threshold [LIMIT count]',
+      summary: 'Removes the oldest entries',
+      course: trim,
+    },
+    {
+      step: `return redis.call('XTRIM', KEYS[1], ARGV[1], '~', ARGV[#ARGV], 'LIMIT', ${A_STEP})`,
+      // Without a LIMIT of its own.
+      isRepeatable: (args) => args.length <= 4,
+    },
+  ),
 ];

@@ -3,14 +3,14 @@
  *
  *   'c' N := last name(16) entries read + 1(varint; 0: unknown) next number(varint) consumer*
  *   consumer := number(varint) length(varint) name seen ms(varint) active ms(varint) pending(varint)
- *   'o' N ':'...                                       names of pending entries, in their order (ordered.ts)
+ *   'o' N ':'...                                       names of pending entries, in their order (order/ordered.ts)
  *   'i' N ':' name := consumer(varint) delivered ms(varint) deliveries(varint)
  */
 import { ByteReader } from '../../../base/byte-reader.js';
 import { ByteWriter } from '../../../base/byte-writer.js';
 import { toLatin1 } from '../../../base/bytes.js';
-import { type CollectionDraft, fieldsWith, type Steps } from './collection-draft.js';
-import { Ordered } from './ordered.js';
+import { type CollectionDraft, fieldsWith, type Order, type Steps } from './collection-draft.js';
+import { Ordered } from '../../../order/ordered.js';
 import { idBytes, idIn, MAX_ID } from './stream-id.js';
 
 export interface Consumer {
@@ -42,9 +42,9 @@ export class Group {
   private nextConsumer = 0;
   private readonly draft: CollectionDraft;
   private readonly number: number;
-  private readonly order: Ordered;
+  private readonly order: Order;
 
-  private constructor(draft: CollectionDraft, number: number, order: Ordered) {
+  private constructor(draft: CollectionDraft, number: number, order: Order) {
     this.draft = draft;
     this.number = number;
     this.order = order;

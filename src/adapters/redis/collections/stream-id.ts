@@ -5,6 +5,9 @@ const HALF_BITS = 64n;
 export const MAX_HALF = 2n ** HALF_BITS - 1n;
 export const MAX_ID = 2n ** (2n * HALF_BITS) - 1n;
 const ID_BYTES = 16;
+/** A view of each small array would cost it memory outside of the heap. */
+const BYTES = new Uint8Array(ID_BYTES);
+const HALVES = new DataView(BYTES.buffer);
 
 export const idOf = (ms: bigint, number: bigint): bigint => (ms << HALF_BITS) | number;
 export const msOf = (id: bigint): bigint => id >> HALF_BITS;
@@ -12,16 +15,15 @@ export const idText = (id: bigint): string => `${msOf(id)}-${id & MAX_HALF}`;
 
 /** Which compare as the names do. */
 export function idBytes(id: bigint): Uint8Array {
-  const bytes = new Uint8Array(ID_BYTES);
-  const view = new DataView(bytes.buffer);
-  view.setBigUint64(0, msOf(id));
-  view.setBigUint64(8, id & MAX_HALF);
-  return bytes;
+  HALVES.setBigUint64(0, msOf(id));
+  HALVES.setBigUint64(8, id & MAX_HALF);
+  return BYTES.slice();
 }
 
+/** @param bytes which begin with a name */
 export function idIn(bytes: Uint8Array): bigint {
-  const view = new DataView(bytes.buffer, bytes.byteOffset);
-  return idOf(view.getBigUint64(0), view.getBigUint64(8));
+  for (let i = 0; i < ID_BYTES; i++) BYTES[i] = bytes[i] ?? 0;
+  return idOf(HALVES.getBigUint64(0), HALVES.getBigUint64(8));
 }
 
 export function invalidId(): CommandError {

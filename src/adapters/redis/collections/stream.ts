@@ -1,16 +1,15 @@
 /**
- * A stream: its entries in the order of their names, and beside it a field with the content of each.
+ * A stream: its entries in the order of their names.
  *
- *   element := name(16 bytes)                                     of the order (ordered.ts)
- *   'v' name := (length(varint) bytes)*                           fields and values
+ *   element := name(16 bytes) (length(varint) bytes)*             of the order (order/ordered.ts): fields and values
  *   's' := last name(16) last deleted name(16) added(varint)
  *   'g' := next number(varint) (number(varint) length(varint) name)*         groups (stream-group.ts)
  */
 import { ByteReader } from '../../../base/byte-reader.js';
 import { ByteWriter } from '../../../base/byte-writer.js';
-import { toLatin1 } from '../../../base/bytes.js';
-import { CollectionDraft, type Steps } from './collection-draft.js';
-import { Ordered, ROOT_NAME } from './ordered.js';
+import { ByteSlab, toLatin1 } from '../../../base/bytes.js';
+import { CollectionDraft, type Order, type Steps } from './collection-draft.js';
+import { Ordered, ROOT_NAME } from '../../../order/ordered.js';
 import { Group } from './stream-group.js';
 import { idBytes, idIn, MAX_ID } from './stream-id.js';
 
@@ -20,13 +19,12 @@ export interface Entry {
   readonly content: readonly Uint8Array[];
 }
 
-const CONTENT = 'v';
 const STATE = 's';
 export const STATE_NAME = Buffer.from(STATE);
 const GROUPS = 'g';
 const ID_BYTES = 16;
-
-const contentOf = (id: bigint): string => CONTENT + toLatin1(idBytes(id));
+/** For what lasts as long as a command. */
+const SLAB = new ByteSlab();
 
 /** The last name that a stream has given, by its state. */
 export const lastIdIn = (state: Uint8Array | null | undefined): bigint => (state ? idIn(state) : 0n);
@@ -40,11 +38,11 @@ export class Stream {
   /** It may be there without entries. */
   isThere = false;
   private readonly draft: CollectionDraft;
-  private readonly order: Ordered;
+  private readonly order: Order;
   private readonly groupNumbers = new Map<string, number>();
   private nextGroup = 0;
 
-  private constructor(draft: CollectionDraft, order: Ordered) {
+  private constructor(draft: CollectionDraft, order: Order) {
     this.key = draft.key;
     this.draft = draft;
     this.order = order;
@@ -53,7 +51,7 @@ export class Stream {
   static *open(key: Uint8Array): Steps<Stream> {
     const draft = new CollectionDraft(key, 'stream');
     yield* draft.read([STATE, GROUPS, toLatin1(ROOT_NAME)]);
-    const stream = new Stream(draft, yield* Ordered.open(draft, { isSorted: true }));
+    const stream = new Stream(draft, yield* Ordered.open(draft, { isSorted: true, keyBytes: ID_BYTES }));
     const state = yield* draft.get(STATE);
     if (state === undefined) return stream;
     stream.isThere = true;
@@ -76,10 +74,11 @@ export class Stream {
   }
 
   *add({ id, content }: Entry): Steps<void> {
-    yield* this.order.insert(this.length, idBytes(id));
-    const writer = new ByteWriter();
+    const writer = new ByteWriter(SLAB.take(content.reduce((sum, { length }) => sum + length + 8, ID_BYTES))).raw(
+      idBytes(id),
+    );
     for (const part of content) writer.lengthAndBytes(part);
-    this.draft.set(contentOf(id), writer.finish());
+    yield* this.order.insert(this.length, writer.written());
     this.lastId = id;
     this.added++;
   }
@@ -89,18 +88,17 @@ export class Stream {
     const first = yield* this.placeOf(from);
     const end = to >= MAX_ID ? this.length : yield* this.placeOf(to + 1n);
     const [begin, behind] = isReversed ? [Math.max(first, end - count), end] : [first, Math.min(end, first + count)];
-    const ids = begin < behind ? (yield* this.order.slice(begin, behind)).map(idIn) : [];
-    const entries = yield* this.find(isReversed ? ids.reverse() : ids);
-    return entries.filter((entry) => entry !== undefined);
+    const entries = (yield* this.order.slice(begin, behind)).map(entryIn);
+    return isReversed ? entries.reverse() : entries;
   }
 
   /** Undefined for those that are not there. */
   *find(ids: readonly bigint[]): Steps<(Entry | undefined)[]> {
-    yield* this.draft.read(ids.map(contentOf));
     const found: (Entry | undefined)[] = [];
     for (const id of ids) {
-      const bytes = yield* this.draft.get(contentOf(id));
-      found.push(bytes && { id, content: partsIn(bytes) });
+      const place = yield* this.placeOf(id);
+      const [element] = yield* this.order.slice(place, place + 1);
+      found.push(element !== undefined && idIn(element) === id ? entryIn(element) : undefined);
     }
     return found;
   }
@@ -110,10 +108,8 @@ export class Stream {
     return this.order.placeOf(idBytes(id));
   }
 
-  *removeFirst(count: number): Steps<number> {
-    const gone = yield* this.order.remove(0, count);
-    for (const element of gone) this.draft.delete(contentOf(idIn(element)));
-    return gone.length;
+  removeFirst(count: number): Steps<number> {
+    return this.order.discard(0, count);
   }
 
   /** False: there was none. */
@@ -122,7 +118,6 @@ export class Stream {
     const [found] = yield* this.order.slice(place, place + 1);
     if (found === undefined || idIn(found) !== id) return false;
     yield* this.order.remove(place, place + 1);
-    this.draft.delete(contentOf(id));
     if (id > this.deletedId) this.deletedId = id;
     return true;
   }
@@ -154,7 +149,11 @@ export class Stream {
 
   *save(): Steps<void> {
     const { lastId, deletedId, added } = this;
-    const state = new ByteWriter().raw(idBytes(lastId)).raw(idBytes(deletedId)).varint(added).finish();
+    const state = new ByteWriter(SLAB.take(3 * ID_BYTES))
+      .raw(idBytes(lastId))
+      .raw(idBytes(deletedId))
+      .varint(added)
+      .written();
     const old = yield* this.draft.get(STATE);
     if (old === undefined || Buffer.compare(old, state) !== 0) this.draft.set(STATE, state);
     this.isThere = true;
@@ -177,9 +176,10 @@ export class Stream {
   }
 }
 
-function partsIn(bytes: Uint8Array): readonly Uint8Array[] {
-  const reader = new ByteReader(bytes);
+function entryIn(element: Uint8Array): Entry {
+  const reader = new ByteReader(element);
+  const id = idIn(reader.raw(ID_BYTES));
   const parts: Uint8Array[] = [];
   while (reader.remaining > 0) parts.push(reader.lengthAndBytes());
-  return parts;
+  return { id, content: parts };
 }

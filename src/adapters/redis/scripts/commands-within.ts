@@ -1,6 +1,7 @@
 /** Commands as scripts and transactions run them where their keys are, on a copy of these: those about single keys, and a few about none. */
 import { DcacheError } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
+import { namesOf } from '../../../store/commands/change-hash.js';
 import type { DraftStore } from '../../../store/draft-store.js';
 import { mayUseKey } from '../../../cluster/users.js';
 import { nameOf } from '../../../store/databases.js';
@@ -47,9 +48,11 @@ export interface CommandsWithin {
   readonly published?: PublishedMessage[] | undefined;
   /** What has happened to keys; undefined: nobody listens. */
   readonly events?: KeyEvent[] | undefined;
-  /** Is told how many bytes a command has had to handle, and whether field by field. */
-  readonly onBytes?: (bytes: number, isByField: boolean) => void;
+  /** Is told how many bytes a command has had to handle, and about how many fields. */
+  readonly onBytes?: (bytes: number, fields: number) => void;
 }
+
+const USUAL_FIELD_BYTES = 32;
 
 /** What is about all keys, and so of no use where only a few are at hand. */
 const ABOUT_ALL = new Set(['scan', 'keys', 'randomkey', 'dbsize', 'flushdb', 'flushall']);
@@ -150,11 +153,11 @@ function askDeclared(within: CommandsWithin, request: KeyRequest): KeyReply {
   return carryOutOne(within, request);
 }
 
-function carryOutOne({ draft, onBytes }: CommandsWithin, request: KeyRequest): KeyReply {
-  if (request.type === 'change-hash') checkChange(request);
+function carryOutOne({ draft, onBytes, refusesLarge }: CommandsWithin, request: KeyRequest): KeyReply {
+  // A script would keep the half of the command that came before: it is refused as a whole, at its end.
+  if (request.type === 'change-hash' && refusesLarge) checkChange(request);
   const reply = draft.carryOut(request);
-  const isByField = request.type === 'change-hash' || (request.type === 'get' && request.hash !== undefined);
-  onBytes?.(handledBytes(draft, request, reply), isByField);
+  onBytes?.(handledBytes(draft, request, reply), fieldsHandled(request, reply));
   return reply;
 }
 
@@ -163,6 +166,13 @@ function checkChange(request: KeyRequest): void {
   const [bytes, most] = [requestBytes(request), LIMITS.maxTransactionBytes];
   if (bytes > most)
     throw new DcacheError('VALUE_TOO_LARGE', `the change has ${bytes} bytes, at most ${most} are allowed`);
+}
+
+function fieldsHandled(request: KeyRequest, reply: KeyReply): number {
+  if (request.type === 'change-hash')
+    return request.change.type === 'set' ? request.change.fields.length : namesOf(request.change).length;
+  if (request.type !== 'get' || request.hash === undefined || reply.type !== 'get') return 0;
+  return request.hash.type === 'fields' ? request.hash.names.length : (reply.value?.length ?? 0) / USUAL_FIELD_BYTES;
 }
 
 function handledBytes(draft: DraftStore, request: KeyRequest, reply: KeyReply): number {

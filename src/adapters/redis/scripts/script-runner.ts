@@ -21,6 +21,7 @@ import { type Command, CommandError } from '../command.js';
 import { commandWithin, type CommandsWithin } from './commands-within.js';
 import { AnswerTooLong, errorText, luaReply } from './lua-replies.js';
 import { type CommandList, decodeProgram, type Program, textOf } from './program.js';
+import { type BatchedProgram, decodeBatch, encodeAllTold } from './program-batch.js';
 import { type PublishedMessage, withMessages } from './published.js';
 import { runCommands } from './command-list.js';
 import { REDIS_CONSTANTS, redisLibrary, type ScriptHost, type ScriptLog } from './redis-library.js';
@@ -29,11 +30,10 @@ import { REDIS_CONSTANTS, redisLibrary, type ScriptHost, type ScriptLog } from '
 const MOST_COMPILED_BYTES = 256 * 1024;
 
 /** That commands handle in the time of a step of the machine. */
-const STRING_BYTES_A_STEP = 128;
-const FIELD_BYTES_A_STEP = 2;
-
-/** So many times as long as the same bytes of strings, in a transaction. */
-const FIELDS_TAKE = 4;
+const BYTES_A_STEP = 128;
+const FIELD_STEPS = 16;
+/** What a field counts as, beside its bytes, in a transaction. */
+const FIELD_BYTES = 96;
 
 interface Compiled {
   readonly run: LuaFunction;
@@ -56,6 +56,10 @@ export class ScriptRunner implements ScriptEngine {
   /** By their text. */
   private readonly compiled = new Map<string, Compiled>();
   private compiledBytes = 0;
+  /** Texts of these, by their digests. */
+  private readonly sources = new Map<string, string>();
+  /** Of the request that runs: steps of scripts, and bytes that lists of commands handle. */
+  private left = { steps: 0, bytes: 0 };
   private host: ScriptHost | undefined;
 
   /** @param table the commands that scripts may call */
@@ -90,12 +94,9 @@ export class ScriptRunner implements ScriptEngine {
 
   private answerTo({ program, readsOnly }: Script, keys: readonly KeyRequest[]): ScriptAnswer {
     try {
-      const decoded = decodeProgram(program);
-      if ('commands' in decoded) return this.repliesTo(decoded, readsOnly, keys);
-      const published: PublishedMessage[] = [];
-      const reply = this.replyOf(decoded, readsOnly, keys, published);
-      const told = withMessages(Buffer.from(reply, 'latin1'), published);
-      return { told, isStopped: false };
+      this.left = { steps: this.bounds.steps, bytes: LIMITS.maxScriptMemoryBytes };
+      const batch = decodeBatch(program);
+      return batch === undefined ? this.runOne({ program, readsOnly }, keys) : this.runAll(batch, readsOnly, keys);
     } catch (error) {
       if (error instanceof MalformedBytes) return stopped(`the script cannot be read: ${error.message}`);
       if (error instanceof AnswerTooLong)
@@ -107,6 +108,32 @@ export class ScriptRunner implements ScriptEngine {
       this.log.error(errorFields(error), 'a script failed');
       return stopped('the script has come to a defect of the server');
     }
+  }
+
+  /** @param source of a script that has come without it */
+  private runOne({ program, readsOnly }: Script, keys: readonly KeyRequest[], source?: string): ScriptAnswer {
+    this.draft.nextScript();
+    const decoded = decodeProgram(program);
+    if ('commands' in decoded) return this.repliesTo(decoded, readsOnly, keys);
+    const published: PublishedMessage[] = [];
+    const reply = this.replyOf(decoded, source ?? textOf(decoded.text), readsOnly, keys, published);
+    return { told: withMessages(Buffer.from(reply, 'latin1'), published), isStopped: false };
+  }
+
+  /** Together they have the bounds of one. */
+  private runAll(batch: readonly BatchedProgram[], allRead: boolean, keys: readonly KeyRequest[]): ScriptAnswer {
+    const all: Uint8Array[] = [];
+    let bytes = 0;
+    for (const { program, readsOnly, digest, places } of batch) {
+      const source = this.sources.get(digest);
+      if (source === undefined && digest !== '') return stopped('the text of a script is not known here');
+      const own = places.map((place) => keys[place]).filter((key) => key !== undefined);
+      const answer = this.runOne({ program, readsOnly: readsOnly || allRead }, own, source);
+      bytes += answer.told.length;
+      if (answer.isStopped || bytes > LIMITS.maxTransactionBytes) return stopped('the scripts are too much together');
+      all.push(answer.told);
+    }
+    return { told: encodeAllTold(all), isStopped: false };
   }
 
   faultOf(text: Uint8Array): string | undefined {
@@ -131,10 +158,9 @@ export class ScriptRunner implements ScriptEngine {
   private repliesTo(list: CommandList, isReadOnly: boolean, keys: readonly KeyRequest[]): ScriptAnswer {
     const { table, draft, nowMs, events } = this;
     const names = new Set(keys.map(({ key }) => textOf(key)));
-    let left: number = LIMITS.maxScriptMemoryBytes;
-    const onBytes = (bytes: number, isByField: boolean): void => {
-      left -= isByField ? bytes * FIELDS_TAKE : bytes;
-      if (left < 0) throw new DcacheError('VALUE_TOO_LARGE', 'the commands handle too much at a time');
+    const onBytes = (bytes: number, fields: number): void => {
+      this.left.bytes -= bytes + fields * FIELD_BYTES;
+      if (this.left.bytes < 0) throw new DcacheError('VALUE_TOO_LARGE', 'the commands handle too much at a time');
     };
     return runCommands(
       { table, draft, keys: names, isReadOnly, refusesLarge: true, nowMs, onBytes, events },
@@ -144,16 +170,16 @@ export class ScriptRunner implements ScriptEngine {
   }
 
   private replyOf(
-    { text, args, protocol, mayPublish, scope }: Program,
+    { args, protocol, mayPublish, scope }: Program,
+    source: string,
     readsOnly: boolean,
     keys: readonly KeyRequest[],
     messages: PublishedMessage[],
   ): string {
     const { table, draft, nowMs, interpreter } = this;
-    const source = textOf(text);
     const declared = keys.slice(0, scope?.declared).map(({ key }) => key);
-    const onBytes = (bytes: number, isByField: boolean): void => {
-      interpreter.machine.step(bytes / (isByField ? FIELD_BYTES_A_STEP : STRING_BYTES_A_STEP));
+    const onBytes = (bytes: number, fields: number): void => {
+      interpreter.machine.step(bytes / BYTES_A_STEP + fields * FIELD_STEPS);
     };
     const { isHere, events } = this;
     const within: CommandsWithin = {
@@ -168,9 +194,15 @@ export class ScriptRunner implements ScriptEngine {
       within.isReadOnly ||= script.writesNothing;
       interpreter.setGlobal('KEYS', new LuaTable(declared.map((key) => textOf(nameOf(key)))));
       interpreter.setGlobal('ARGV', new LuaTable(args.map(textOf)));
-      return luaReply(interpreter.run(script.run, this.bounds), protocol, host.protocol);
+      return luaReply(
+        interpreter.run(script.run, { steps: this.left.steps, bytes: this.bounds.bytes }),
+        protocol,
+        host.protocol,
+      );
     } catch (error) {
       return this.errorReply(error, source);
+    } finally {
+      this.left.steps = Math.min(this.left.steps, interpreter.machine.stepsLeft);
     }
   }
 
@@ -178,8 +210,9 @@ export class ScriptRunner implements ScriptEngine {
     if (error instanceof CommandError) return errorText(error.message);
     if (error instanceof CompileError) return errorText(compileErrorText(error));
     if (!(error instanceof LuaError)) throw error;
-    const digest = createHash('sha1').update(source, 'latin1').digest('hex');
-    return errorText(`${messageOf(error.value, this.interpreter)} script: ${digest}, on @user_script:${error.line}.`);
+    return errorText(
+      `${messageOf(error.value, this.interpreter)} script: ${digestOf(source)}, on @user_script:${error.line}.`,
+    );
   }
 
   /** @throws CompileError, CommandError */
@@ -198,14 +231,20 @@ export class ScriptRunner implements ScriptEngine {
     }
     const made = { writesNothing: writesNothing(source), run: this.interpreter.compile(source) };
     compiled.set(source, made);
+    this.sources.set(digestOf(source), source);
     this.compiledBytes += source.length;
     for (const [oldest] of compiled) {
       if (this.compiledBytes <= MOST_COMPILED_BYTES) break;
       compiled.delete(oldest);
+      this.sources.delete(digestOf(oldest));
       this.compiledBytes -= oldest.length;
     }
     return made;
   }
+}
+
+function digestOf(source: string): string {
+  return createHash('sha1').update(source, 'latin1').digest('hex');
 }
 
 function stopped(why: string): ScriptAnswer {

@@ -4,6 +4,7 @@ import { encodeProgram, type ScriptScope } from '../../../../src/adapters/redis/
 import { ScriptRunner } from '../../../../src/adapters/redis/scripts/script-runner.js';
 import { COMMANDS } from '../../../../src/adapters/redis/command-table.js';
 import type { Protocol } from '../../../../src/adapters/redis/replies.js';
+import { DcacheError } from '../../../../src/base/errors.js';
 import { NULL_LOGGER } from '../../../../src/base/log.js';
 import type { Bounds } from '../../../../src/adapters/lua/machine.js';
 import { isWrite, type KeyRequest, type KvReply, type KvRequest } from '../../../../src/store/requests.js';
@@ -83,6 +84,7 @@ export class EmptyCache {
     if (!isStopped && effects.unchanged.length > 0) {
       const key = requests[0]?.key ?? new Uint8Array();
       const reply = store.apply({ type: 'transaction', key, ...effects });
+      if (reply.type === 'rejected') throw new DcacheError(reply.code, reply.message);
       if (reply.type !== 'transaction' || reply.replies === null) throw new Error('its keys are as it has seen them');
     }
     return { told };

@@ -1,18 +1,46 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { Ordered, type OrderedOptions } from '../../../../src/adapters/redis/collections/ordered.js';
-import type { Steps } from '../../../../src/adapters/redis/collections/collection-draft.js';
-import { PlainFields } from './plain-fields.js';
+import { Prng } from '../../src/base/prng.js';
+import { Ordered, type OrderedOptions } from '../../src/order/ordered.js';
 
-type Work<Result> = (ordered: Ordered) => Steps<Result>;
+type Work<Result> = (
+  ordered: Ordered<string, Uint8Array | undefined>,
+) => Generator<string, Result, Uint8Array | undefined>;
 
+/** Pages in a Map. */
+class PlainFields {
+  readonly fields = new Map<string, Uint8Array>();
+  reads = 0;
+  writes = 0;
+  writtenBytes = 0;
+
+  *get(name: string): Generator<string, Uint8Array | undefined, Uint8Array | undefined> {
+    this.reads++;
+    return yield name;
+  }
+
+  set(name: string, value: Uint8Array): void {
+    this.writes++;
+    this.writtenBytes += value.length;
+    this.fields.set(name, value);
+  }
+
+  delete(name: string): void {
+    this.fields.delete(name);
+  }
+}
+
+/** A command of its own: nothing is known of the one before. */
 function run<Result>(fields: PlainFields, options: OrderedOptions, work: Work<Result>): Result {
-  return fields.run(function* (draft) {
-    const ordered = yield* Ordered.open(draft, options);
+  const steps = (function* () {
+    const ordered = yield* Ordered.open(fields, options);
     const result = yield* work(ordered);
     ordered.save();
     return result;
-  });
+  })();
+  let next = steps.next();
+  while (next.done !== true) next = steps.next(fields.fields.get(next.value));
+  return next.value;
 }
 
 const text = (bytes: Uint8Array): string => Buffer.from(bytes).toString();
@@ -32,7 +60,7 @@ const someStep = fc.oneof(
 test('places are those of a plain list, whatever is inserted and removed', () => {
   const options = { isSorted: false, pageBytes: 40 };
   fc.assert(
-    fc.property(fc.array(someStep, { maxLength: 150 }), (steps) => {
+    fc.property(fc.array(someStep, { maxLength: 150, size: 'max' }), (steps) => {
       const fields = new PlainFields();
       const plain: string[] = [];
       for (const step of steps) {
@@ -103,4 +131,34 @@ test('with a hundred thousand elements a change reads and writes a few pages, an
   expect(at).toEqual(['new', 'element 50000']);
   expect(fields.reads).toBeLessThanOrEqual(4);
   expect(fields.writtenBytes).toBeLessThan(5_000);
+  fields.writes = 0;
+  for (let i = 0; i < 500; i++) {
+    run(fields, options, (ordered) => ordered.insert(0, Buffer.from(`element ${i}`)));
+    run(fields, options, (ordered) => ordered.remove(ordered.count - 1, ordered.count));
+  }
+  expect(fields.writes / 1_000).toBeLessThan(2.1);
+  fields.reads = 0;
+  expect(run(fields, options, (ordered) => ordered.discard(10, 90_010))).toBe(90_000);
+  expect(fields.reads).toBeLessThan(30);
+});
+
+test('sorted elements are found in a high order that loses stretches anywhere, and at its beginning', () => {
+  const options = { isSorted: true, keyBytes: 4, pageBytes: 40 };
+  const [fields, prng] = [new PlainFields(), new Prng(1)];
+  const plain: string[] = [];
+  for (let step = 0; step < 6_000; step++) {
+    const key = `${1_000 + prng.below(9_000)}`;
+    const place = plain.filter((other) => other < key).length;
+    run(fields, options, function* (ordered) {
+      expect(yield* ordered.placeOf(Buffer.from(key))).toBe(place);
+      if (prng.chance(1, 12)) {
+        const [from, count] = [prng.pick([0, place, place]), prng.below(20)];
+        expect(yield* ordered.discard(from, from + count)).toBe(plain.splice(from, count).length);
+      } else if (plain[place]?.startsWith(key) !== true) {
+        yield* ordered.insert(place, Buffer.from(`${key} more`));
+        plain.splice(place, 0, `${key} more`);
+      }
+    });
+  }
+  expect(run(fields, options, all)).toEqual(plain);
 });

@@ -1,0 +1,290 @@
+/**
+ * Elements in an order, found, inserted and removed by their place: a B+ tree whose nodes know how many elements are below each of their children (Knuth, The
+ * Art of Computer Programming 3, 6.2.3). Lists, sorted sets and streams are made of it. Whatever the size, a command reads and writes a few pages (page.ts).
+ *
+ *   root   := count(varint) height(varint) next number(varint) page          height 0: the page has elements
+ *   branch := implied(varint) page
+ *
+ * The *implied* child of a branch is the one below which something changed last. It has what the others leave of the branch's count, so the next change
+ * there need not write the branch: a push or a pop writes the root and one page, at any height.
+ */
+import { ByteReader } from '../base/byte-reader.js';
+import { bytesEqual, EMPTY_BYTES, fromLatin1 } from '../base/bytes.js';
+import { DcacheError } from '../base/errors.js';
+import { encodeChild, Page, withNumbers } from './page.js';
+
+/** Where pages are kept. To get one it may have to ask somebody, whoever that is. */
+export interface PageStore<Question, Answer> {
+  get(name: string): Generator<Question, Uint8Array | undefined, Answer>;
+  set(name: string, value: Uint8Array): void;
+  delete(name: string): void;
+}
+
+export interface OrderedOptions {
+  /** Elements are in the order of their bytes. */
+  readonly isSorted: boolean;
+  /** So many bytes at their beginning tell sorted elements apart; all if left out. */
+  readonly keyBytes?: number;
+  /** What a page takes, about; larger elements have one of their own. */
+  readonly pageBytes?: number;
+}
+
+const PAGE_BYTES = 1024;
+const ROOT = 'r';
+const PAGE = 'p';
+
+/** One page on the way down, and the item that is wanted of it. */
+interface Turn {
+  readonly page: Page;
+  readonly number: number;
+  readonly index: number;
+}
+
+export class Ordered<Question, Answer> {
+  count = 0;
+  private readonly store: PageStore<Question, Answer>;
+  private readonly keyBytes: number;
+  private readonly pageBytes: number;
+  private root: Page;
+  /** All others that have been read or made, by number. Their counts are all true. */
+  private readonly pages = new Map<number, Page>();
+  /** Levels of those that are to be written, or removed if they are no more; 0: it has elements. The root has the number 0. */
+  private readonly changed = new Map<number, number>();
+  private height = 0;
+  private nextNumber = 1;
+
+  private constructor(store: PageStore<Question, Answer>, options: OrderedOptions, root: Uint8Array | undefined) {
+    this.store = store;
+    this.keyBytes = options.isSorted ? (options.keyBytes ?? Infinity) : 0;
+    this.pageBytes = options.pageBytes ?? PAGE_BYTES;
+    const reader = new ByteReader(root ?? EMPTY_BYTES);
+    if (root !== undefined)
+      [this.count, this.height, this.nextNumber] = [reader.varint(), reader.varint(), reader.varint()];
+    this.root = new Page(reader.raw(reader.remaining));
+  }
+
+  static *open<Question, Answer>(
+    store: PageStore<Question, Answer>,
+    options: OrderedOptions,
+  ): Generator<Question, Ordered<Question, Answer>, Answer> {
+    return new Ordered(store, options, yield* store.get(ROOT));
+  }
+
+  /** Those from place `from` to `to`, which is excluded. */
+  *slice(from: number, to: number): Generator<Question, Uint8Array[], Answer> {
+    const found: Uint8Array[] = [];
+    const end = Math.min(to, this.count);
+    for (let place = Math.max(0, from); place < end;) {
+      const { page, index } = yield* this.descend(place, []);
+      for (let i = index; i < page.length && place < end; i++, place++) found.push(page.element(i));
+    }
+    return found;
+  }
+
+  /** How many come before `key`, whether it is there or not. Sorted elements only. */
+  *placeOf(key: Uint8Array): Generator<Question, number, Answer> {
+    let [page, place] = [this.root, 0];
+    for (let level = this.height; level > 0; level--) {
+      const index = page.childFor(key);
+      place += page.countBefore(index);
+      page = yield* this.child(page, index, level - 1);
+    }
+    return place + page.placeOf(key);
+  }
+
+  *insert(place: number, element: Uint8Array): Generator<Question, void, Answer> {
+    const path: Turn[] = [];
+    // Behind the one before, so that no page but the very first gets another beginning.
+    const { page, number, index } = yield* this.descend(Math.max(0, place - 1), path);
+    const at = place === 0 ? 0 : index + 1;
+    page.splice(at, 0, element);
+    this.changed.set(number, 0);
+    this.addToCounts(path, 1);
+    this.split(path, page, at);
+  }
+
+  /** Returns what was there. */
+  *remove(from: number, to: number): Generator<Question, Uint8Array[], Answer> {
+    const removed = yield* this.slice(from, to);
+    yield* this.discard(from, to);
+    return removed;
+  }
+
+  /** As `remove`, without reading pages of which all elements go. Returns how many there were. */
+  *discard(from: number, to: number): Generator<Question, number, Answer> {
+    const count = Math.max(0, Math.min(to, this.count) - from);
+    for (let left = count; left > 0;) {
+      const path: Turn[] = [];
+      const { page, number, index } = yield* this.descend(from, path, left);
+      const above = path.at(-1);
+      const gone = Math.min(left, (above?.page.countAt(above.index) ?? this.count) - index);
+      if (page.length > 0) page.splice(index, gone);
+      left -= gone;
+      this.changed.set(number, 0);
+      this.addToCounts(path, -gone);
+      yield* this.mend(path, page, from > 0 && index === 0 && this.keyBytes > 0);
+    }
+    return count;
+  }
+
+  /** Writes what has changed to the store, the root last. */
+  save(): void {
+    if (this.changed.size === 0) return;
+    for (const [number, level] of this.changed) {
+      if (number === 0) continue;
+      const page = this.pages.get(number);
+      if (page === undefined) this.store.delete(PAGE + number);
+      else {
+        page.implied = Math.min(page.implied, page.length - 1);
+        this.store.set(PAGE + number, level === 0 ? page.bytes : withNumbers([page.implied], page.bytes));
+      }
+    }
+    this.changed.clear();
+    if (this.count === 0) this.store.delete(ROOT);
+    else this.store.set(ROOT, withNumbers([this.count, this.height, this.nextNumber], this.root.bytes));
+  }
+
+  /** @param level of the child */
+  private *child(parent: Page, index: number, level: number): Generator<Question, Page, Answer> {
+    const number = parent.numberAt(index);
+    let page = this.pages.get(number);
+    if (page !== undefined) return page;
+    const bytes = yield* this.store.get(PAGE + number);
+    if (bytes === undefined) throw pageMissing();
+    if (level === 0) page = new Page(bytes);
+    else {
+      const reader = new ByteReader(bytes);
+      const implied = reader.varint();
+      page = new Page(reader.raw(reader.remaining));
+      page.implied = implied;
+      page.addToCount(implied, parent.countAt(index) - page.countBefore(page.length));
+    }
+    this.pages.set(number, page);
+    return page;
+  }
+
+  /**
+   * To the element at `place`. @param path takes the branches on the way
+   * @param unwanted so many from there on: a page that has no others is not read, and an empty one stands for it
+   */
+  private *descend(place: number, path: Turn[], unwanted = 0): Generator<Question, Turn, Answer> {
+    let [page, number, at, count] = [this.root, 0, place, this.count];
+    for (let level = this.height; level > 0; level--) {
+      let index = 0;
+      if (2 * at < count)
+        for (; index < page.length - 1 && at >= page.countAt(index); index++) at -= page.countAt(index);
+      else for (index = page.length, at -= count; index > 0 && at < 0;) at += page.countAt(--index);
+      path.push({ page, number, index });
+      [number, count] = [page.numberAt(index), page.countAt(index)];
+      if (level === 1 && at === 0 && count > 0 && count <= unwanted)
+        return { page: new Page(EMPTY_BYTES), number, index: 0 };
+      page = this.pages.get(number) ?? (yield* this.child(page, index, level - 1));
+    }
+    if (page.length !== count || at < 0 || (at >= count && this.count > 0)) throw pageMissing();
+    return { page, number, index: at };
+  }
+
+  private addToCounts(path: readonly Turn[], more: number): void {
+    this.count += more;
+    for (const [depth, { page, number, index }] of path.entries()) {
+      page.addToCount(index, more);
+      if (page.implied !== index) this.changed.set(number, this.height - depth);
+      page.implied = index;
+    }
+  }
+
+  /** Where a page has become too large there are two, and so on upwards. @param at where something was inserted */
+  private split(path: Turn[], grown: Page, at: number): void {
+    let [page, place] = [grown, at];
+    for (let level = 0; page.bytes.length > this.pageBytes && page.length > (level > 0 ? 3 : 1); level++) {
+      // What is added at an end fills its pages.
+      const upper = page.cut(place === page.length - 1 ? place : place === 0 ? 1 : page.middle);
+      const turn = path.pop();
+      if (turn === undefined) {
+        this.root = new Page(EMPTY_BYTES);
+        this.adopt(this.root, 0, page, level);
+        this.adopt(this.root, 1, upper, level);
+        this.height++;
+        return;
+      }
+      [page, place] = [turn.page, turn.index + 1];
+      this.adopt(page, place, upper, level);
+      page.addToCount(turn.index, -page.countAt(place));
+      this.changed.set(turn.number, level + 1);
+    }
+  }
+
+  private adopt(parent: Page, index: number, page: Page, level: number): void {
+    const number = this.nextNumber++;
+    this.pages.set(number, page);
+    this.changed.set(number, level);
+    const count = level === 0 ? page.length : page.countBefore(page.length);
+    parent.splice(index, 0, encodeChild(count, number, this.firstOf(page, level)));
+  }
+
+  /**
+   * Upwards from a page that has lost some elements: empty pages go, and small ones are joined with a neighbour.
+   * @param beginsAnew it has lost its first one, and somebody may look at that
+   */
+  private *mend(path: readonly Turn[], shrunk: Page, beginsAnew: boolean): Generator<Question, void, Answer> {
+    let page = shrunk;
+    for (const [level, turn] of path.toReversed().entries()) {
+      const { page: parent, number, index } = turn;
+      if (page.length === 0) this.drop(turn, index, level);
+      else {
+        if (beginsAnew && !bytesEqual(this.firstOf(page, level), parent.firstAt(index))) {
+          parent.splice(
+            index,
+            1,
+            encodeChild(parent.countAt(index), parent.numberAt(index), this.firstOf(page, level)),
+          );
+          this.changed.set(number, level + 1);
+        }
+        if (page.bytes.length < this.pageBytes / 4 && parent.length > 1) yield* this.join(turn, level);
+      }
+      page = parent;
+    }
+    if (this.count === 0) this.height = 0;
+    while (this.height > 0 && this.root.length === 1) {
+      const only = yield* this.child(this.root, 0, --this.height);
+      this.drop({ page: this.root, number: 0, index: 0 }, 0, this.height);
+      this.root = only;
+    }
+  }
+
+  /** @param level of the two */
+  private *join(turn: Turn, level: number): Generator<Question, void, Answer> {
+    const { page: parent } = turn;
+    const left = Math.max(0, turn.index - 1);
+    const [page, next] = [yield* this.child(parent, left, level), yield* this.child(parent, left + 1, level)];
+    if (page.bytes.length + next.bytes.length > this.pageBytes) return;
+    page.append(next);
+    parent.addToCount(left, parent.countAt(left + 1));
+    this.changed.set(parent.numberAt(left), level);
+    this.drop(turn, left + 1, level);
+  }
+
+  /** @param level of the child that goes */
+  private drop({ page: parent, number }: Turn, index: number, level: number): void {
+    this.pages.delete(parent.numberAt(index));
+    this.changed.set(parent.numberAt(index), level).set(number, level + 1);
+    parent.splice(index, 1);
+  }
+
+  private firstOf(page: Page, level: number): Uint8Array {
+    return level === 0 ? page.element(0).subarray(0, this.keyBytes) : page.firstAt(0);
+  }
+}
+
+/** How many elements there are, by the root alone. */
+export function countIn(root: Uint8Array | null | undefined): number {
+  return root ? new ByteReader(root).varint() : 0;
+}
+
+/** The page of which `countIn` tells. */
+export const ROOT_NAME = fromLatin1(ROOT);
+
+/** Else whoever looks for what was in it would never end. */
+function pageMissing(): DcacheError {
+  return new DcacheError('INTERNAL', 'a page of the collection is missing');
+}

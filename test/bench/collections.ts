@@ -1,0 +1,205 @@
+/**
+ * `npm run bench -- collections`: what commands cost at a thousand elements and at a million, where they are decided: script engine and store of one node,
+ * without network and log. Redis, where it is installed, tells its own time for the same commands. Members have 8 bytes.
+ *
+ *   --memory     instead: what five nodes of ecc mode, RS(3,2), hold for sets and sorted sets
+ */
+import { cpus } from 'node:os';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { Redis } from 'ioredis';
+import { COMMANDS } from '../../src/adapters/redis/command-table.js';
+import { Prng } from '../../src/base/prng.js';
+import { median } from '../../src/bench/measure/statistics.js';
+import { redisVersion, startRedisServers } from '../../src/bench/rivals/redis.js';
+import { CommandsOnAStore } from '../adapters/redis/collections/commands-on-a-store.js';
+import { UNHURRIED } from '../kv-conformance/processes.js';
+import { ProcessCluster } from '../support/process-cluster.js';
+import { eccShape, RS_3_2 } from './ecc/shapes.js';
+
+const SIZES = [1_000, 1_000_000];
+const ROUNDS = 7;
+/** What a stretch adds, the next one takes away: sizes stay within a tenth. */
+const STRETCH = 100;
+const STRETCHES = 30;
+const A_REQUEST = 2_000;
+
+const prng = new Prng(1);
+const nameOf = (number: number): string => String(number).padStart(8, '0');
+
+interface Kind {
+  readonly adds: string;
+  readonly element: (number: number) => readonly string[];
+  /** @param old the number of an element that it has begun with. @param added one that the stretch adds */
+  readonly commands: (old: number, added: number) => readonly string[];
+}
+
+const KINDS = {
+  set: {
+    ...{ adds: 'sadd', element: (number) => [nameOf(number)] },
+    commands: (old, added) => [`sadd k ${nameOf(added)}`, `sismember k ${nameOf(old)}`, `srem k ${nameOf(added)}`],
+  },
+  hash: {
+    ...{ adds: 'hset', element: (number) => [nameOf(number), nameOf(number)] },
+    commands: (old, added) => [`hset k ${nameOf(old)} ${nameOf(added)}`],
+  },
+  list: {
+    ...{ adds: 'rpush', element: (number) => [nameOf(number)] },
+    commands: (_, added) => [
+      `lpush k ${nameOf(added)}`,
+      'rpop k',
+      added % 2 === 0 ? 'rename k other' : 'rename other k',
+    ],
+  },
+  zset: {
+    ...{ adds: 'zadd', element: (number) => [`${number}`, nameOf(number)] },
+    commands: (old, added) => [
+      `zadd k ${old}.5 ${nameOf(added)}`,
+      `zrank k ${nameOf(added)}`,
+      `zrangebyscore k ${old} +inf limit 0 10`,
+      'zpopmin k',
+    ],
+  },
+} as const satisfies Readonly<Record<string, Kind>>;
+
+function* filling({ adds, element }: Kind, key: string, size: number): Generator<[string, ...string[]]> {
+  for (let from = 0; from < size; from += A_REQUEST) {
+    yield [adds, key, ...Array.from({ length: Math.min(A_REQUEST, size - from) }, (_, i) => element(from + i)).flat()];
+  }
+}
+
+/** One collection, in a store of its own. */
+class Subject {
+  readonly size: number;
+  /** Of all records that commands have written; not of those that cleaning has moved. */
+  writtenBytes = 0;
+  private readonly kind: Kind;
+  private readonly store = new CommandsOnAStore();
+  private added = 0;
+
+  constructor(kind: Kind, size: number) {
+    this.kind = kind;
+    this.size = size;
+    for (const words of filling(kind, 'k', size)) this.run(words);
+    const { partition } = this.store.cache.store.segmentStore;
+    const append = partition.append.bind(partition);
+    partition.append = (...record) => {
+      this.writtenBytes += record[7];
+      return append(...record);
+    };
+  }
+
+  /** The way that it takes in a node. */
+  run(words: readonly string[]): void {
+    const plan = COMMANDS.get(words[0] ?? '')?.plan?.(words.slice(1).map((word) => Buffer.from(word)));
+    const fails = plan?.requests.some((request) => this.store.cache.answer(request).type === 'rejected');
+    if (fails ?? this.store.run(words).startsWith('-')) throw new Error(`${words[0]} was refused`);
+  }
+
+  /** For each of its commands, the words of a stretch. Scores move up as the lowest are taken. */
+  nextStretch(): readonly (readonly string[][])[] {
+    const lowest = this.kind === KINDS.zset ? this.added : 0;
+    const rows = Array.from({ length: STRETCH }, () =>
+      this.kind.commands(lowest + prng.below(this.size), this.size + this.added++),
+    );
+    return (rows[0] ?? []).map((_, i) => rows.map((row) => (row[i] ?? '').split(' ')));
+  }
+
+  /** Microseconds and bytes of each command, by name. */
+  round(): ReadonlyMap<string, readonly [number, number]> {
+    const sums = new Map<string, [number, number]>();
+    for (let i = 0; i < STRETCHES; i++) {
+      for (const stretch of this.nextStretch()) {
+        const name = stretch[0]?.[0] ?? '';
+        const [micros, bytes] = sums.get(name) ?? [0, 0];
+        const [more, moreBytes] = this.costOf(stretch);
+        sums.set(name, [micros + more / STRETCHES, bytes + moreBytes / STRETCHES]);
+      }
+    }
+    return sums;
+  }
+
+  costOf(commands: readonly string[][]): readonly [micros: number, bytes: number] {
+    const [start, before] = [process.cpuUsage(), this.writtenBytes];
+    for (const words of commands) this.run(words);
+    const { user, system } = process.cpuUsage(start);
+    return [(user + system) / commands.length, (this.writtenBytes - before) / commands.length];
+  }
+}
+
+/** Its INFO commandstats. */
+async function timesOfRedis(redis: Redis, kind: Kind, subject: Subject): Promise<string> {
+  await redis.flushall();
+  for (const words of filling(kind, 'k', subject.size)) await redis.call(...words);
+  await redis.config('RESETSTAT');
+  for (let i = 0; i < STRETCHES; i++) await redis.pipeline(subject.nextStretch().flat()).exec();
+  return redis.info('commandstats');
+}
+
+const pair = ([few = 0, many = 0]: readonly number[], digits: number): string =>
+  few === 0 ? '' : `${few.toFixed(digits)} -> ${many.toFixed(digits)} (${(many / few).toFixed(2)})`;
+
+async function costs(): Promise<void> {
+  const servers = redisVersion() === undefined ? undefined : await startRedisServers(0, new AbortController().signal);
+  const redis = servers && new Redis(servers.ports[0] ?? 0);
+  const table: Record<string, Record<string, string>> = {};
+  try {
+    for (const [type, kind] of Object.entries(KINDS)) {
+      const subjects = SIZES.map((size) => new Subject(kind, size));
+      const rounds = Array.from({ length: ROUNDS }, () => subjects.map((subject) => subject.round()));
+      const told: string[] = [];
+      if (redis) for (const subject of subjects) told.push(await timesOfRedis(redis, kind, subject));
+      for (const name of rounds[0]?.[0]?.keys() ?? []) {
+        const medians = (of: 0 | 1): number[] =>
+          SIZES.map((_, i) => median(rounds.map((round) => round[i]?.get(name)?.[of] ?? 0)));
+        const ofRedis = told.map((text) =>
+          Number(new RegExp(`cmdstat_${name}:.*usec_per_call=([\\d.]+)`).exec(text)?.[1]),
+        );
+        table[name] = {
+          µs: pair(medians(0), 1),
+          'bytes written': pair(medians(1), 0),
+          'µs of Redis': pair(ofRedis, 2),
+        };
+      }
+      table[`del, one ${type}`] = {
+        µs: pair(
+          subjects.map((subject) => subject.costOf([['del', 'k']])[0]),
+          0,
+        ),
+      };
+    }
+  } finally {
+    redis?.disconnect();
+    await servers?.stop();
+  }
+  console.table(table);
+}
+
+/** Bytes for each member that all stores hold more than before, once that stays the same. */
+async function memoryOf(kind: Kind, keys: number, size: number): Promise<number> {
+  const cluster = await ProcessCluster.start(eccShape(RS_3_2), UNHURRIED.ecc);
+  const clients = cluster.founders.map((id) => new Redis(`redis://${cluster.planOf(id).redis}`));
+  const held = async (): Promise<number> => {
+    const texts = await Promise.all(clients.map((client) => client.info('memory')));
+    return texts.reduce((sum, text) => sum + Number(/^used_memory:(\d+)/m.exec(text)?.[1]), 0);
+  };
+  try {
+    const empty = await held();
+    for (let key = 0; key < keys; key++) {
+      for (const words of filling(kind, `key:${key}`, size)) await clients[key % clients.length]?.call(...words);
+    }
+    let [before, now] = [0, await held()];
+    while (now !== before) [before, now] = [now, await sleep(2_000).then(held)];
+    return Math.round((10 * (now - empty)) / keys / size) / 10;
+  } finally {
+    for (const client of clients) client.disconnect();
+    await cluster.stop();
+  }
+}
+
+if (process.argv.includes('--memory')) {
+  console.log('Bytes for each member, in all five nodes');
+  console.log('one set of 100,000:', await memoryOf(KINDS.set, 1, 100_000));
+  console.log('300 sets of 10,000:', await memoryOf(KINDS.set, 300, 10_000));
+  console.log('300 sorted sets of 10,000:', await memoryOf(KINDS.zset, 300, 10_000));
+} else await costs();
+console.log(`${cpus().length} x ${cpus()[0]?.model ?? 'unknown'}, Node ${process.version}`);
