@@ -136,7 +136,7 @@ export function renderAbsentCommands(absent) {
   return ['| What | Why not | Commands |', '| --- | --- | --- |', ...rows].join('\n');
 }
 
-const REDIS_PAGE = 'docs/redis.md';
+const REDIS_PAGE = 'docs/redis-commands.md';
 /** Those that have such parts. */
 const PAGES = ['README.md', 'docs/cli.md', 'docs/configuration.md', 'docs/errors.md', 'docs/metrics.md', REDIS_PAGE];
 

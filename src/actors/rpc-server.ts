@@ -36,7 +36,7 @@ import {
   requestBytes,
 } from '../store/requests.js';
 import type { ScanReply } from '../store/scan-page.js';
-import { isScripted } from '../store/scripts.js';
+import { isLongScript, isScripted } from '../store/scripts.js';
 import type { DataPlane } from './data/data-plane.js';
 
 /** What carries requests out: the shard store, or what raft mode has in its place. */
@@ -69,7 +69,7 @@ function versionFor(request: KvRequest): number {
 
 /** How long a client that gives no time waits: longer where there is more to do. */
 function patienceWith(request: KvRequest): number {
-  if (request.type === 'flush') return FLUSH_PATIENCE_MS;
+  if (request.type === 'flush' || isLongScript(request)) return FLUSH_PATIENCE_MS;
   return Math.ceil(LIMITS.defaultRequestTimeoutMs + requestBytes(request) / SLOWEST_BYTES_A_MS);
 }
 

@@ -39,7 +39,8 @@ const CHUNK = 4096;
  * people: the string is not the text that the bytes encode.
  */
 export function toLatin1(bytes: Uint8Array): string {
-  if (bytes.length <= CHUNK) return String.fromCharCode(...bytes);
+  // Not spread: that goes through an iterator, and takes several times as long.
+  if (bytes.length <= CHUNK) return Reflect.apply(String.fromCharCode, undefined, bytes) as string;
   let text = '';
   for (let i = 0; i < bytes.length; i += CHUNK) text += String.fromCharCode(...bytes.subarray(i, i + CHUNK));
   return text;

@@ -23,6 +23,8 @@ export const LIMITS = {
   maxScriptSteps: 1_000_000,
   /** Of all strings and tables that a script makes, kept or not. */
   maxScriptMemoryBytes: 16 * MIB,
+  /** Keys that a script which runs in turns may change, or depend on: all of that is one entry of a log, applied in one turn. */
+  maxLongScriptKeys: 200_000,
   /** Texts of scripts that a node keeps for EVALSHA; the last one in any case. */
   maxScriptTextBytes: 32 * MIB,
   /** A value above this travels in pieces: on a Session, between nodes, and in the logs of both modes. */

@@ -34,12 +34,17 @@ export class DraftStore {
   private read: ReadKey = () => ({ type: 'get', value: null, version: 0 });
   private nowMs = 0;
   private script = 0;
+  /** Of a long script: keys that it has deleted without finding them, of which nothing more is kept. */
+  private absent: Set<string> | undefined;
+  /** Keys that were there when they were looked at. */
+  foundKeys = 0;
   private knowsCollections = false;
 
   /** Begins anew. @param nowMs the time for all that follows. @param knowsCollections as the store's `MemoryRules` say */
   begin(read: ReadKey, nowMs: number, knowsCollections = false): void {
     this.keys = new Map();
     this.renames = [];
+    this.foundKeys = 0;
     this.read = read;
     this.nowMs = nowMs;
     this.knowsCollections = knowsCollections;
@@ -52,6 +57,8 @@ export class DraftStore {
 
   /** Bytes of request and reply are shared with the draft: nobody writes to them. @throws DcacheError for a key, or a whole value, that is too large */
   carryOut(request: KeyRequest): KeyReply {
+    if (request.type === 'delete' && request.returnOld !== true && this.staysAbsent(request.key))
+      return { type: 'delete', deleted: false };
     const key = this.keyOf(request.key);
     switch (request.type) {
       case 'inspect':
@@ -80,15 +87,47 @@ export class DraftStore {
   changes(): readonly KeyRequest[] {
     const edits: KeyRequest[] = [];
     const last: KeyRequest[] = [];
+    const deletes: KeyRequest[] = [];
     for (const key of this.keys.values()) {
       if (!key.isWritten) continue;
       const { fields, seen } = key;
       if (fields?.stored !== undefined) {
         for (const change of fields.changes()) edits.push({ type: 'change-hash', key: fields.stored.key, change });
       }
-      last.push(...key.lastWrites(seen.version === 0 && this.renames.length === 0));
+      (key.content === undefined ? deletes : last).push(
+        ...key.lastWrites(seen.version === 0 && this.renames.length === 0),
+      );
     }
-    return edits.concat(this.renames, last);
+    return edits.concat(this.renames, last, deletes);
+  }
+
+  /** For a long script, whose keys somebody watches (`hasSeen`). */
+  keepLittle(): void {
+    this.absent = new Set();
+  }
+
+  hasSeen(key: Uint8Array): boolean {
+    const name = toLatin1(key);
+    return this.keys.has(name) || this.absent?.has(name) === true;
+  }
+
+  /** As `seen`, but for those of which it makes no difference whether they end in the last moment: they were missing, or are deleted. */
+  get dependedOn(): readonly SeenKey[] {
+    const seen: SeenKey[] = [];
+    for (const key of this.keys.values()) {
+      if (key.content !== undefined || key.isOver || key.seen.expiresAtMs !== null || seen.length === 0)
+        seen.push(key.seen);
+    }
+    return seen;
+  }
+
+  private staysAbsent(key: Uint8Array): boolean {
+    if (this.absent === undefined || this.keys.size === 0) return false;
+    const name = toLatin1(key);
+    const found = this.keys.has(name) ? undefined : this.read({ type: 'inspect', key });
+    if (found?.type !== 'inspect' || found.found) return false;
+    this.absent.add(name);
+    return true;
   }
 
   private keyOf(key: Uint8Array): DraftedKey {
@@ -98,6 +137,7 @@ export class DraftStore {
       checkKey(key);
       drafted = new DraftedKey(key, this.read, this.nowMs);
       this.keys.set(name, drafted);
+      if (drafted.content !== undefined) this.foundKeys++;
     }
     return drafted;
   }

@@ -141,6 +141,8 @@ export type WriteRequest =
       readonly requests: readonly KeyRequest[];
       /** Stands for `requests`, which are gets of the keys that it may use. Not in logs. */
       readonly script?: Script;
+      /** In the log of raft mode: nothing is done unless it is the first write of the entry with this index. Of long scripts only. */
+      readonly atIndex?: number;
       /** What the script has done whose writes these are. Where it is decided only: not in logs, nor between nodes. */
       readonly events?: readonly KeyEvent[];
     }

@@ -9,6 +9,13 @@ export function isScripted(request: KvRequest): request is ScriptedTransaction {
   return request.type === 'transaction' && request.script !== undefined;
 }
 
+/** Stands before the program of a script that is to run in turns. From cluster version 5 on. */
+export const LONG_SIGN = 129;
+
+export function isLongScript(request: KvRequest): boolean {
+  return isScripted(request) && request.script.program[0] === LONG_SIGN;
+}
+
 /** Of a node that was put together without them. */
 export function noScripts(): DcacheError {
   return new DcacheError('INVALID_ARGUMENT', 'this node runs no scripts');
@@ -42,12 +49,26 @@ export class KeyNeeded extends Error {
  */
 export type BuiltKeys = (key: Uint8Array) => boolean;
 
+/** A script that goes through so much that it takes many turns, on a draft of its own (docs/replication.md, I27). */
+export interface LongScript {
+  /** Works for a few milliseconds. Undefined: there is more to do. Throws KeyNeeded. */
+  step(): ScriptAnswer | undefined;
+  /** A key has changed since the script has looked at it: it has to begin anew. */
+  readonly isOvertaken: boolean;
+  /** What it has done. It holds as long as it is not overtaken: `unchanged` has only what time and eviction could spoil. */
+  effects(): { readonly unchanged: readonly SeenKey[]; readonly requests: readonly KeyRequest[] };
+  /** To be called whatever has become of it. */
+  end(): void;
+}
+
 /** Runs scripts, one at a time, on a private copy of their keys. */
 export interface ScriptEngine {
   /** A new copy. @param read what is there now. @param nowMs the time for all that follows. @param isHere left out: all keys are. @param knowsCollections as the store's `MemoryRules` say */
   begin(read: ReadKey, nowMs: number, isHere?: BuiltKeys, knowsCollections?: boolean): void;
   /** Does not throw for what is in a script, but for KeyNeeded. @param keys gets of those that it has declared */
   run(script: Script, keys: readonly KeyRequest[]): ScriptAnswer;
+  /** As `begin` and `run`, beside whatever else runs here. */
+  beginLong(request: ScriptedTransaction, read: ReadKey, nowMs: number, isHere?: BuiltKeys): LongScript;
   /** Why it is no script; undefined if it is. */
   faultOf(text: Uint8Array): string | undefined;
   /** Keys that scripts since `begin` have looked at, as they were then. */

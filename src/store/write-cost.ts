@@ -4,7 +4,7 @@
  */
 import { LIMITS } from '../base/limits.js';
 import { keyCommandOf } from './commands/key-commands.js';
-import { valueSteps } from './commands/transaction.js';
+import { valueSteps, withoutLastDeletes } from './commands/transaction.js';
 import { HEAD_VALUE_BYTES } from './fragments.js';
 import { RECORD_HEAD, RECORD_VALUE, recordBytes } from './record.js';
 import { segmentCharge } from './segment.js';
@@ -36,7 +36,7 @@ const FREE: WriteCost = { bytes: 0, grows: false };
 
 /** Looks the key up, whose segments are at hand. */
 export function costOfWrite(store: SegmentStore, request: KeyWrite, nowMs: number): WriteCost {
-  if (request.type === 'transaction') return costOfTransaction(store, request.requests, nowMs);
+  if (request.type === 'transaction') return costOfTransaction(store, withoutLastDeletes(request.requests), nowMs);
   const command = keyCommandOf(request);
   if (command.writes === 'nothing') return FREE;
   if (request.type === 'change-hash') return costOfChange(store, request);
@@ -110,7 +110,7 @@ function costOfTransaction(store: SegmentStore, requests: readonly KeyRequest[],
     recordsBytes += recordBytes(RECORD_VALUE, request.key.length, written, true);
     grows ||= written > (before ?? -1);
   }
-  const keyBytes = Math.max(0, ...requests.map(({ key }) => key.length));
+  const keyBytes = requests.reduce((most, { key }) => Math.max(most, key.length), 0);
   const hashes = placedBuckets(store, keyBytes, costOfRuns(store, requests));
   bytes += hashes.bytes;
   grows ||= hashes.grows;

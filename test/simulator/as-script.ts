@@ -5,11 +5,26 @@ import { assert } from '../../src/base/assert.js';
 import { DcacheError } from '../../src/base/errors.js';
 import { NULL_LOGGER } from '../../src/base/log.js';
 import type { KvReply, KvRequest } from '../../src/store/requests.js';
-import type { ScriptEngine } from '../../src/store/scripts.js';
+import { LONG_SIGN, type ScriptEngine } from '../../src/store/scripts.js';
+import type { KeyWatch } from '../../src/store/watch/key-watch.js';
 import type { Rephrased } from './rephrase.js';
 
 /** Of all simulated nodes: they run one at a time, and it keeps nothing for the next script. */
-export const SCRIPTS: ScriptEngine = new NodeScripts(NULL_LOGGER).engine;
+const SHARED: ScriptEngine = new NodeScripts(NULL_LOGGER).engine;
+
+/** Long scripts have to hear of the keys of their own node. */
+export function scriptsOf(watch: KeyWatch): ScriptEngine {
+  return {
+    begin: (...all) => SHARED.begin(...all),
+    run: (script, keys) => SHARED.run(script, keys),
+    faultOf: (text) => SHARED.faultOf(text),
+    changes: () => SHARED.changes(),
+    get seen() {
+      return SHARED.seen;
+    },
+    beginLong: (...all) => new NodeScripts(NULL_LOGGER, watch).engine.beginLong(...all),
+  };
+}
 
 /** What nobody has seen: scripts tell no versions. */
 const UNSEEN = undefined as unknown as number;
@@ -35,8 +50,8 @@ interface Script {
 const BUILDS = 'local KEYS = {KEYS[1]:sub(2, -2)}\n';
 const SCOPE = { database: 0, isCluster: false, declared: 1, prefixes: [] };
 
-/** Undefined for what scripts cannot ask. @param builds the key is none that the script declares */
-export function asScript(request: KvRequest, builds: boolean): Rephrased | undefined {
+/** Undefined for what scripts cannot ask. @param builds the key is none that the script declares. @param isLong it runs in turns (I27) */
+export function asScript(request: KvRequest, builds: boolean, isLong: boolean): Rephrased | undefined {
   const script = scriptOf(request);
   if (script === undefined || !('key' in request)) return undefined;
   const { key } = request;
@@ -47,7 +62,10 @@ export function asScript(request: KvRequest, builds: boolean): Rephrased | undef
   return {
     request: {
       ...{ type: 'transaction', key: declared, unchanged: [], requests: [{ type: 'get', key: declared }] },
-      script: { program, readsOnly: request.type === 'get' },
+      script: {
+        program: isLong ? Buffer.concat([Buffer.of(LONG_SIGN), program]) : program,
+        readsOnly: request.type === 'get',
+      },
     },
     meaning: (reply) => {
       assert(reply.type === 'transaction' && reply.told !== undefined, 'a script is answered with what it tells');

@@ -27,7 +27,7 @@ import type { SimNode } from './node.js';
 import { RequestSender } from './requests.js';
 import type { StoreKind } from './scenario/parameters.js';
 import type { PlaneParts, PlaneSetup, SimMode, SimPlane } from './sim-mode.js';
-import { SCRIPTS } from './as-script.js';
+import { scriptsOf } from './as-script.js';
 import { simCompression } from './sim-compression.js';
 import { SimSnapshotFiles } from './snapshot-files.js';
 import type { World } from './world.js';
@@ -95,7 +95,7 @@ class RaftSimPlane implements SimPlane {
       pieceSizes: SIM_PIECES,
       logger: world.logger.child(`${host} router`),
       compression,
-      scripts: SCRIPTS,
+      scripts: scriptsOf(parts.watch),
       news,
       submit,
     });

@@ -16,7 +16,7 @@ const asTold = (reply: KvReply): KvReply => reply;
 
 export function rephrase(request: KvRequest, prng: Prng): Rephrased {
   if (!prng.chance(1, ONE_IN)) return { request, meaning: asTold };
-  const script = prng.chance(1, 3) ? asScript(request, prng.chance(1, 2)) : undefined;
+  const script = prng.chance(1, 3) ? asScript(request, prng.chance(1, 2), prng.chance(1, 5)) : undefined;
   if (script !== undefined) return script;
   const inOtherWords = prng.chance(1, 2) ? differently(request) : { request, meaning: asTold };
   return prng.chance(1, 2) ? alone(inOtherWords) : inOtherWords;

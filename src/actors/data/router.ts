@@ -21,6 +21,7 @@ import type { Compression } from '../compression/compression.js';
 import type { ControlRequests } from '../control/control-options.js';
 import type { ControlEvent } from '../control/events.js';
 import { PacedClock } from '../runtime/scheduler.js';
+import { LongScripts } from './long-scripts.js';
 import { ReadPath, type PendingRead } from './read-path.js';
 import {
   lacksNodes,
@@ -127,6 +128,8 @@ export class Router extends RequestRouter<RouterParts> {
         engine,
         read: (read) => stateMachine.store.read(read, this.leaderTimeMs()),
         timeMs: () => this.leaderTimeMs(),
+        long: new LongScripts(parts.scheduler, () => this.flushLater()),
+        nextIndex: () => stateMachine.appliedIndex + 1,
         knowsCollections: () => stateMachine.store.memoryRules.knowsCollections === true,
         propose: (request, timeoutMs, caller) => {
           const pending = this.pending.accept(request, timeoutMs, false, caller);
@@ -336,7 +339,7 @@ export class Router extends RequestRouter<RouterParts> {
 
   private takeProposals(): Proposal[] {
     const { scripts, writes } = this;
-    if (scripts?.isOvertaken === true && writes.isUnderWay) return [];
+    if (scripts?.isOvertaken === true && (writes.isUnderWay || this.upkeep !== undefined)) return [];
     scripts?.run();
     return writes.takeProposals(() => this.batchHeader());
   }

@@ -10,13 +10,17 @@ import type { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import type { ReadKey } from '../../store/draft-store.js';
 import { type Caller, type KeyEvent, type KvReply, type KvRequest, requestBytes } from '../../store/requests.js';
-import type { ScriptedTransaction, ScriptEngine } from '../../store/scripts.js';
+import { isLongScript, type ScriptedTransaction, type ScriptEngine } from '../../store/scripts.js';
+import type { LongScripts } from './long-scripts.js';
 import type { PendingRequest } from './request-router.js';
 
 export type PendingScript = PendingRequest<ScriptedTransaction>;
 
 export interface ScriptPathParts {
   readonly engine: ScriptEngine;
+  readonly long: LongScripts;
+  /** Of the entry that will be applied next. */
+  nextIndex(): number;
   readonly read: ReadKey;
   /** The leader's word for what time it is. */
   readonly timeMs: () => number;
@@ -50,7 +54,7 @@ export class ScriptPath {
 
   /** Somebody else has written to the keys of a script meanwhile. It runs next when nothing is under way, so that this ends. */
   get isOvertaken(): boolean {
-    return this.overtaken && this.waiting.length > 0;
+    return (this.overtaken || this.parts.long.isReady) && this.waiting.length > 0;
   }
 
   add(pending: PendingScript): void {
@@ -59,6 +63,7 @@ export class ScriptPath {
 
   /** Takes back everything that is not under way. */
   takeWaiting(): PendingScript[] {
+    this.parts.long.drop();
     return this.waiting.splice(0);
   }
 
@@ -66,7 +71,35 @@ export class ScriptPath {
   run(): void {
     if (this.waiting.length === 0) return;
     this.overtaken = false;
+    // What it has done has to be first in the log.
+    if (this.goOnWithLong()) return;
     for (const group of this.takeGroups()) this.runTogether(group);
+  }
+
+  /** Whether what a long script has done has been proposed. */
+  private goOnWithLong(): boolean {
+    const { engine, read, timeMs, long } = this.parts;
+    const pending = this.waiting.find(
+      ({ request, settled }) => isLongScript(request) && !settled && !long.holdsUp(request),
+    );
+    if (pending === undefined) return false;
+    const { request } = pending;
+    const done = long.take(pending, request, () => engine.beginLong(request, read, timeMs()));
+    if (done === undefined) return false;
+    this.waiting = this.waiting.filter((each) => each !== pending);
+    const { told, unchanged, requests, events = [] } = done;
+    const write = {
+      type: 'transaction',
+      key: request.key,
+      unchanged,
+      requests,
+      events,
+      atIndex: this.parts.nextIndex(),
+    } as const;
+    this.propose({ keys: new Set(keysOf(pending)), scripts: [pending] }, write, [
+      { type: 'transaction', replies: [], told },
+    ]);
+    return true;
   }
 
   private takeGroups(): ReadonlySet<Group> {
@@ -77,6 +110,10 @@ export class ScriptPath {
     const heldUp = new Set<string>();
     for (const pending of this.waiting) {
       if (pending.settled) continue;
+      if (isLongScript(pending.request) || this.parts.long.holdsUp(pending.request)) {
+        left.push(pending);
+        continue;
+      }
       const keys = keysOf(pending);
       const found = new Set(keys.flatMap((key) => groupOf.get(key) ?? []));
       const [group = { keys: new Set<string>(), scripts: [] }] = found;

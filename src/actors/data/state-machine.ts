@@ -58,7 +58,11 @@ export class StateMachine {
         if (memoryRules !== undefined) this.store.setMemoryRules(memoryRules);
         this.store.applyReadMarks(readMarks);
         this.store.advanceTime(timeMs);
-        return writes.map((write) => this.store.apply(write));
+        return writes.map((write, place) => {
+          const atIndex = write.type === 'transaction' ? write.atIndex : undefined;
+          const isOvertaken = atIndex !== undefined && (atIndex !== entry.index || place > 0);
+          return isOvertaken ? { type: 'transaction', replies: null } : this.store.apply(write);
+        });
       }
       case ENTRY_KIND.members: {
         const command = decodeMemberCommand(entry.data);

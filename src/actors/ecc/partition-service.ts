@@ -36,9 +36,11 @@ import {
 import type { ScanRequest } from '../../store/scan-page.js';
 import {
   type BuiltKeys,
+  isLongScript,
   isScripted,
   KeyNeeded,
   noScripts,
+  type LongScript,
   type ScriptAnswer,
   type ScriptedTransaction,
   type ScriptEngine,
@@ -46,6 +48,7 @@ import {
 import { KeyNews } from '../../store/watch/key-news.js';
 import { KeyWatch } from '../../store/watch/key-watch.js';
 import type { WriteCost } from '../../store/write-cost.js';
+import { LongScripts } from '../data/long-scripts.js';
 import type { PendingRequest } from '../data/request-router.js';
 import { PIECE_SIZES, type PieceSizes } from '../data/upload-queue.js';
 import type { Scheduler } from '../runtime/scheduler.js';
@@ -118,6 +121,7 @@ export class PartitionService {
   private readonly awaited = new AwaitedAnswers();
   private readonly news: KeyNews;
   private readonly uploads: LargeWrites;
+  private readonly long: LongScripts;
   /** What is done that no request asks for. */
   readonly upkeep: PartitionUpkeep;
   private waiting: Waiting[] = [];
@@ -137,6 +141,7 @@ export class PartitionService {
     this.news = new KeyNews(parts.watch ?? new KeyWatch());
     // Whoever waits here already has heard nothing of what the primary before has done (I24).
     this.news.watch.onAllChanged();
+    this.long = new LongScripts(scheduler, () => this.onProgress());
     this.uploads = new LargeWrites({
       ...{ primary, decisions, scheduler, wallMs },
       sizes: parts.pieceSizes ?? PIECE_SIZES,
@@ -241,6 +246,7 @@ export class PartitionService {
   end(): void {
     this.hasEnded = true;
     this.uploads.end();
+    this.long.drop();
     const undecided = this.waiting.filter(({ pending }) => !pending.settled).map(({ pending }) => pending);
     this.waiting = [];
     for (const { pending, reply } of this.awaited.takeAll()) {
@@ -341,28 +347,37 @@ export class PartitionService {
   private runScript(pending: PendingRequest, request: ScriptedTransaction, nowMs: number): void {
     const { decisions, scripts } = this.parts;
     if (scripts === undefined) return pending.failed(noScripts());
+    if (this.long.holdsUp(request)) return this.waitToAttempt(pending);
     const lost = (this.keysNeeded.get(pending) ?? []).filter((part) => decisions.isAboutLost(part));
     if (lost.length > 0) this.change(() => lost.forEach((part) => decisions.removeIfOver(part, nowMs)));
-    const isHere: BuiltKeys = (key) => slotOf(key) === slotOf(request.key);
+    const slot = slotOf(request.key);
+    const isHere: BuiltKeys = (key) => slotOf(key) === slot;
     const read: ReadKey = (part) => {
       if (decisions.segmentsNeeded(part).length > 0 || decisions.isAboutLost(part)) throw new KeyNeeded(part.key, part);
       return decisions.read(part, nowMs);
     };
-    scripts.begin(read, nowMs, isHere, this.parts.knowsCollections());
-    let answer: ScriptAnswer;
+    const isLong = isLongScript(request);
+    let answer: (ScriptAnswer & Partial<ReturnType<LongScript['effects']>>) | undefined;
     try {
-      answer = scripts.run(request.script, request.requests);
+      if (isLong) answer = this.long.take(pending, request, () => scripts.beginLong(request, read, nowMs, isHere));
+      else {
+        scripts.begin(read, nowMs, isHere, this.parts.knowsCollections());
+        answer = scripts.run(request.script, request.requests);
+      }
     } catch (error) {
       if (!(error instanceof KeyNeeded)) throw error;
       return this.fetchPart(pending, error.part);
     }
+    if (answer === undefined) return this.waitToAttempt(pending);
     const { told, events = [], isStopped } = answer;
     const done: KvReply = { type: 'transaction', replies: [], told };
     if (isStopped) return pending.done(done);
-    const requests = scripts.changes();
+    const { unchanged = scripts.seen, requests = scripts.changes() } = answer;
+    // It leaves out what it has deleted without finding it.
+    if (isLong) decisions.forgetMisses();
     const missing = requests.find((part) => decisions.segmentsNeeded(part).length > 0);
     if (missing !== undefined) return this.fetchPart(pending, missing);
-    const write = { type: 'transaction', key: request.key, unchanged: scripts.seen, requests, events } as const;
+    const write = { type: 'transaction', key: request.key, unchanged, requests, events } as const;
     this.carryOutScript(pending, write, done, nowMs);
   }
 
@@ -383,7 +398,8 @@ export class PartitionService {
     if (index > 0) pending.exposed = true;
     this.noteWrite(write, result, nowMs);
     const answer = result.type === 'transaction' ? done : result;
-    this.respond(pending, answer, Math.max(index, this.newestOf(write)), index > 0);
+    const lookedAt = index > 0 ? index : isLongScript(pending.request) ? primary.lastIndex : this.newestOf(write);
+    this.respond(pending, answer, lookedAt, index > 0);
     if (index > 0) pending.placed();
   }
 

@@ -3,13 +3,11 @@ import { assertNever } from '../../base/assert.js';
 import { Expressions, type Evaluate } from './expressions.js';
 import type { Machine } from './machine.js';
 import { parse } from './parser.js';
+import { BREAK, type Ended, leaveLoop, type Outcome, Paused } from './pause.js';
 import { Frame, Keeping, Scope } from './scope.js';
 import { CompileError, type Block, type Expression, type FunctionBody, type Statement } from './syntax.js';
 import { isTruthy, NOTHING, toNumber, type LuaFunction, type Value, type Values } from './values.js';
 
-const BREAK = Symbol('break');
-/** Undefined: what follows is next. Values: those that the function returns. */
-type Outcome = undefined | typeof BREAK | Values;
 type Execute = (frame: Frame) => Outcome;
 /** A block, and what it takes to run it once: whoever runs it counts that. */
 interface Weighed {
@@ -18,6 +16,8 @@ interface Weighed {
 }
 type Assign = (frame: Frame, value: Value) => void;
 type StatementOf<Type extends Statement['type']> = Extract<Statement, { readonly type: Type }>;
+
+const valuesOf = (ended: Ended): Values => (ended === undefined || ended === BREAK ? NOTHING : ended);
 
 /** @param text Latin-1. @throws CompileError */
 export function compile(machine: Machine, text: string): LuaFunction {
@@ -50,17 +50,24 @@ class Compiler {
     });
     const { sources, levels } = scope;
     const { length } = assigns;
+    const leave = (ended: Ended): Values => {
+      machine.leave(levels);
+      return valuesOf(ended);
+    };
     return (frame) => {
       const kept = sources.map(({ in: list, at }) => {
         return (list === 'kept' ? frame.kept[at] : frame.cells[at]) ?? { value: undefined };
       });
-      return (args) => {
+      return function made(args) {
         machine.enter(levels, args.length, steps);
         const inner = new Frame(kept, hasRest ? args.slice(length) : NOTHING);
         for (let i = 0; i < length; i++) assigns[i]?.(inner, args[i]);
+        inner.mayPause = machine.pausable === made;
+        machine.pausable = undefined;
         const outcome = run(inner);
-        machine.leave(levels);
-        return outcome === undefined || outcome === BREAK ? NOTHING : outcome;
+        if (!(outcome instanceof Paused)) return leave(outcome);
+        machine.paused = outcome.followedBy(leave);
+        return NOTHING;
       };
     };
   }
@@ -99,10 +106,12 @@ class Compiler {
     });
     const [only] = each;
     if (only !== undefined && each.length === 1) return { run: only, steps };
-    const run: Execute = (frame) => {
-      for (const execute of each) {
-        const outcome = execute(frame);
-        if (outcome !== undefined) return outcome;
+    const later = (paused: Paused, frame: Frame, from: number): Paused =>
+      paused.followedBy((ended) => ended ?? run(frame, from));
+    const run = (frame: Frame, from = 0): Outcome => {
+      for (let i = from; i < each.length; i++) {
+        const outcome = each[i]?.(frame);
+        if (outcome !== undefined) return outcome instanceof Paused ? later(outcome, frame, i + 1) : outcome;
       }
       return undefined;
     };
@@ -116,10 +125,8 @@ class Compiler {
         return this.local(node);
       case 'assign':
         return this.assignment(node);
-      case 'call': {
-        const call = expressions.all([node.call]);
-        return (frame) => void call(frame);
-      }
+      case 'call':
+        return using(expressions.pausing([node.call]) ?? expressions.all([node.call]), []);
       case 'local-function': {
         const assign = this.declare(node.name, node.line);
         const place = expressions.scope.find(node.name);
@@ -132,10 +139,8 @@ class Compiler {
           return undefined;
         };
       }
-      case 'return': {
-        const values = expressions.all(node.values);
-        return (frame) => values(frame);
-      }
+      case 'return':
+        return expressions.pausing(node.values) ?? expressions.all(node.values);
       case 'do':
         return this.countedBlock(node.body);
       case 'break':
@@ -167,22 +172,33 @@ class Compiler {
   private local({ names, values, line }: StatementOf<'local'>): Execute {
     const [name] = names;
     const [value] = values;
-    if (name !== undefined && value !== undefined && names.length === 1 && values.length === 1) {
+    if (
+      name !== undefined &&
+      value !== undefined &&
+      value.type !== 'call' &&
+      names.length === 1 &&
+      values.length === 1
+    ) {
       const one = this.expressions.one(value);
       const assign = this.declare(name, line);
       return (frame) => void assign(frame, one(frame));
     }
-    const all = this.expressions.all(values);
-    const assigns = names.map((each) => this.declare(each, line));
-    return (frame) => {
-      const given = all(frame);
-      assigns.forEach((assign, i) => assign(frame, given[i]));
-      return undefined;
-    };
+    const all = this.expressions.pausing(values) ?? this.expressions.all(values);
+    return using(
+      all,
+      names.map((each) => this.declare(each, line)),
+    );
   }
 
   private assignment({ targets, values }: StatementOf<'assign'>): Execute {
     const places = targets.map((target) => this.target(target));
+    // Which variables are meant does not depend on when they are looked up.
+    const call = places.length === 1 && targets[0]?.type === 'name' ? this.expressions.pausing(values) : undefined;
+    if (call !== undefined)
+      return using(
+        call,
+        places.map((place) => (frame, value) => place(frame)(value)),
+      );
     const [first] = places;
     const [value] = values;
     if (first !== undefined && value !== undefined && places.length === 1 && values.length === 1) {
@@ -241,16 +257,17 @@ class Compiler {
   /** @param steps of each time, both conditions included */
   private repeated(condition: Evaluate, run: Execute, until: Evaluate, steps: number): Execute {
     const { machine } = this;
-    return (frame) => {
+    const loop = (frame: Frame): Outcome => {
       while (isTruthy(condition(frame))) {
         machine.step(1 + steps);
         const outcome = run(frame);
-        if (outcome === BREAK) break;
-        if (outcome !== undefined) return outcome;
+        if (outcome !== undefined || (frame.mayPause && machine.isPauseDue))
+          return leaveLoop(outcome, () => (isTruthy(until(frame)) ? undefined : loop(frame)));
         if (isTruthy(until(frame))) break;
       }
       return undefined;
     };
+    return loop;
   }
 
   private count({ name, from, to, step, body, line }: StatementOf<'count'>): Execute {
@@ -264,27 +281,25 @@ class Compiler {
       if (number === undefined) throw machine.error(`'for' ${what} must be a number`);
       return number;
     };
-    return (frame) => {
-      const start = numberOf(first(frame), 'initial value');
-      const end = numberOf(last(frame), 'limit');
-      const distance = numberOf(by(frame), 'step');
+    const loop = (frame: Frame, start: number, end: number, distance: number): Outcome => {
       for (let at = start; distance > 0 ? at <= end : at >= end; at += distance) {
         machine.step(1 + steps);
         assigns[0]?.(frame, at);
         const outcome = run(frame);
-        if (outcome === BREAK) break;
-        if (outcome !== undefined) return outcome;
+        if (outcome !== undefined || (frame.mayPause && machine.isPauseDue))
+          return leaveLoop(outcome, loop.bind(undefined, frame, at + distance, end, distance));
       }
       return undefined;
     };
+    return (frame) =>
+      loop(frame, numberOf(first(frame), 'initial value'), numberOf(last(frame), 'limit'), numberOf(by(frame), 'step'));
   }
 
   private iterate({ names, values, body, line }: StatementOf<'iterate'>): Execute {
     const { machine } = this;
     const all = this.expressions.all(values);
     const { assigns, run, steps } = this.loopBody(names, body, line);
-    return (frame) => {
-      const [next, state, first] = all(frame);
+    const loop = (frame: Frame, [next, state, first]: Values): Outcome => {
       let control = first;
       for (;;) {
         machine.step(1 + steps);
@@ -294,10 +309,11 @@ class Compiler {
         if (control === undefined) return undefined;
         assigns.forEach((assign, i) => assign(frame, given[i]));
         const outcome = run(frame);
-        if (outcome === BREAK) return undefined;
-        if (outcome !== undefined) return outcome;
+        if (outcome !== undefined || (frame.mayPause && machine.isPauseDue))
+          return leaveLoop(outcome, () => loop(frame, [next, state, control]));
       }
     };
+    return (frame) => loop(frame, all(frame));
   }
 
   private loopBody(names: readonly string[], body: Block, line: number): Weighed & { readonly assigns: Assign[] } {
@@ -308,4 +324,15 @@ class Compiler {
     scope.close();
     return { assigns, ...weighed };
   }
+}
+
+/** A statement that assigns what `values` come to. */
+function using(values: Execute, assigns: readonly Assign[]): Execute {
+  const use = (frame: Frame, ended: Ended): undefined => {
+    for (let i = 0; i < assigns.length; i++) assigns[i]?.(frame, valuesOf(ended)[i]);
+  };
+  return (frame) => {
+    const outcome = values(frame);
+    return outcome instanceof Paused ? outcome.followedBy(use.bind(undefined, frame)) : use(frame, outcome);
+  };
 }

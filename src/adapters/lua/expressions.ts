@@ -1,6 +1,7 @@
 /** Expressions of Lua as functions of JavaScript, made once and run often: nothing is evaluated as text. */
 import { assertNever } from '../../base/assert.js';
 import { calculate, remainder, type Machine } from './machine.js';
+import type { Outcome } from './pause.js';
 import type { Frame, Place, Scope } from './scope.js';
 import type { Expression, FunctionBody, Operator } from './syntax.js';
 import { LuaTable, isTruthy, NOTHING, type LuaFunction, type Value, type Values } from './values.js';
@@ -79,6 +80,21 @@ export class Expressions {
       const values = first.map((one) => one(frame));
       for (const value of rest(frame)) values.push(value);
       return values;
+    };
+  }
+
+  /** As `all` of nothing but a call, which may pause where the function around may (pause.ts). Undefined: they are something else. */
+  pausing(nodes: readonly Expression[]): ((frame: Frame) => Outcome) | undefined {
+    const [node] = nodes;
+    if (nodes.length !== 1 || node?.type !== 'call' || node.method !== undefined) return undefined;
+    const { machine } = this;
+    const [of, args] = this.nested(() => [this.one(node.base), this.all(node.args)] as const);
+    const [name, line] = [this.nameOf(node.base), node.line];
+    return (frame) => {
+      const callee = of(frame);
+      const values = args(frame);
+      machine.line = line;
+      return frame.mayPause ? machine.callPausing(callee, values, name) : machine.call(callee, values, name);
     };
   }
 

@@ -10,6 +10,7 @@ import { jsonLibrary } from './json-library.js';
 import { Machine, type Bounds } from './machine.js';
 import { MATH_CONSTANTS, mathLibrary, Random } from './math-library.js';
 import { messagePackLibrary } from './message-pack-library.js';
+import { Paused } from './pause.js';
 import { STRING_LIBRARY } from './string-library.js';
 import { STRUCT_LIBRARY } from './struct-library.js';
 import { TABLE_LIBRARY } from './table-library.js';
@@ -56,5 +57,23 @@ export class Interpreter {
   /** @throws LuaError, Stopped */
   run(script: LuaFunction, bounds: Bounds): Value {
     return this.machine.run(bounds, () => script([])[0]);
+  }
+
+  /**
+   * As `run`, with a pause after about `steps` each time, in which it tells what it has taken since the one before. No other script runs here meanwhile.
+   * @param bounds between two pauses
+   */
+  *runInTurns(script: LuaFunction, bounds: Bounds, steps: number): Generator<Bounds, Value, undefined> {
+    const { machine } = this;
+    let outcome = machine.run(bounds, () => {
+      machine.renew(bounds, steps);
+      return machine.callPausing(script, []);
+    });
+    while (outcome instanceof Paused) {
+      yield { steps: bounds.steps - machine.stepsLeft, bytes: bounds.bytes - machine.bytesLeft };
+      machine.renew(bounds, steps);
+      outcome = outcome.resume();
+    }
+    return typeof outcome === 'object' ? outcome[0] : undefined;
   }
 }

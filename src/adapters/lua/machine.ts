@@ -2,6 +2,7 @@
  * What scripts run on: how much they may do, and what their operators mean where that is more than arithmetic. One script runs at a time.
  */
 import { stepsToWrite } from './number-text.js';
+import type { Outcome, Paused } from './pause.js';
 import {
   LuaTable,
   isTruthy,
@@ -56,6 +57,11 @@ export class Machine {
   stringMetatable: LuaTable | undefined;
   /** How many have run: what belongs to one is told by it. */
   script = 0;
+  /** The function that is being called by somebody who can go on later; and what it has left to do when it has returned too early. */
+  pausable: Value;
+  paused: Paused | undefined;
+  /** With fewer steps left it is time for that. */
+  private pauseBelow = 0;
   /** What is left of its bounds. */
   private steps = Infinity;
   private bytes = Infinity;
@@ -75,6 +81,28 @@ export class Machine {
     } finally {
       Error.stackTraceLimit = stackTraceLimit;
     }
+  }
+
+  /** From now on, until the next pause, which is due after `steps`. */
+  renew(bounds: Bounds, steps: number): void {
+    [this.steps, this.bytes, this.pauseBelow] = [bounds.steps, bounds.bytes, bounds.steps - steps];
+  }
+
+  get isPauseDue(): boolean {
+    return this.steps < this.pauseBelow;
+  }
+
+  /** As `call`, of a function that may pause. */
+  callPausing(callee: Value, args: Values, name = ''): Outcome {
+    this.pausable = callee;
+    const values = this.call(callee, args, name);
+    const { paused } = this;
+    this.pausable = this.paused = undefined;
+    return paused ?? values;
+  }
+
+  get bytesLeft(): number {
+    return this.bytes;
   }
 
   /** Of the script that has run last. */

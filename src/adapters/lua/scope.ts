@@ -9,6 +9,8 @@ export interface Cell {
 export class Frame {
   readonly locals: Value[] = [];
   readonly cells: Cell[] = [];
+  /** Whoever has called it can go on later (pause.ts). */
+  mayPause = false;
   /** Of the functions around. */
   readonly kept: readonly Cell[];
   /** What `...` stands for. */

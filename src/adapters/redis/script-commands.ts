@@ -1,10 +1,10 @@
 /** Scripts in Lua, about keys that they declare and others that lie with them. They run where their keys are decided (scripts/script-runner.ts), all at once or not at all. */
 import { createHash } from 'node:crypto';
-import { EMPTY_BYTES } from '../../base/bytes.js';
+import { bytesEqual, concatBytes, EMPTY_BYTES } from '../../base/bytes.js';
 import { DcacheError } from '../../base/errors.js';
 import type { Ask } from '../../service/ask.js';
 import type { Script } from '../../store/requests.js';
-import { KeyNeeded, type ScriptAnswer, type ScriptEngine } from '../../store/scripts.js';
+import { KeyNeeded, LONG_SIGN, type ScriptAnswer, type ScriptEngine } from '../../store/scripts.js';
 import { mayUseChannel } from '../pubsub/rights.js';
 import { arg, CommandError, crossSlot, int64, NO_KEYS, word, type Command, type CommandFlag } from './command.js';
 import { forEachKey } from './many-keys.js';
@@ -13,7 +13,7 @@ import { askProgram, runInTurn } from './programs-in-turn.js';
 import type { RedisClient } from './redis-client.js';
 import { CHANNEL_NOT_ALLOWED } from './pubsub-commands.js';
 import { errorReply, OK, type Reply } from './replies.js';
-import { encodeProgram, type ScriptScope } from './scripts/program.js';
+import { encodeProgram, type ScriptScope, TOO_MUCH_AT_ONCE } from './scripts/program.js';
 import { messagesIn } from './scripts/published.js';
 
 const FLAGS: readonly CommandFlag[] = ['noscript', 'stale', 'movablekeys'];
@@ -87,7 +87,8 @@ function callOf(client: RedisClient, args: readonly Buffer[], isReadOnly: boolea
 /** @param ask if its turn has come already */
 async function run(call: Call, text: Buffer, ask?: Ask): Promise<Reply> {
   // Its messages have their place as a PUBLISH has: behind all that the connection has asked before, ahead of the rest.
-  if (ask === undefined && factsOf(text).mayPublish) return call.client.requests.alone((askNow) => run(call, text, askNow));
+  if (ask === undefined && factsOf(text).mayPublish)
+    return call.client.requests.alone((askNow) => run(call, text, askNow));
   try {
     const { reply, messages } = messagesIn(await execute(call, text, ask));
     const { client } = call;
@@ -108,7 +109,9 @@ async function execute(call: Call, text: Buffer, ask?: Ask): Promise<Uint8Array>
   const { client, database, keys, args, readsOnly } = call;
   const { owners, service, scripts } = client.node;
   const scope: ScriptScope = {
-    ...{ database, isCluster: owners !== undefined, declared: keys.length },
+    database,
+    isCluster: owners !== undefined,
+    declared: keys.length,
     prefixes: client.visitor.user?.prefixes ?? [],
   };
   const { protocol } = client;
@@ -123,7 +126,12 @@ async function execute(call: Call, text: Buffer, ask?: Ask): Promise<Uint8Array>
   if (!(key instanceof Uint8Array)) return key.told;
   if (!service.areTogether(keys)) throw crossSlot(owners);
   const named = keys.length === 0 ? [key] : keys;
-  if (ask !== undefined) return askProgram(ask, named, scriptWith(text));
+  const byItself = async (askNow: Ask, whole: Script): Promise<Uint8Array> => {
+    const told = await askProgram(askNow, named, whole);
+    if (!service.hasDatabases || !bytesEqual(told, TOO_MUCH_AT_ONCE)) return told;
+    return askProgram(askNow, named, { program: concatBytes([Uint8Array.of(LONG_SIGN), whole.program]), readsOnly });
+  };
+  if (ask !== undefined) return byItself(ask, scriptWith(text));
   const script = scriptWith(digest === '' ? text : EMPTY_BYTES);
   return runInTurn(client, {
     program: script.program,
@@ -132,7 +140,7 @@ async function execute(call: Call, text: Buffer, ask?: Ask): Promise<Uint8Array>
     keys: named,
     usesOneKey: keys.length === 1 && (!service.hasDatabases || scripts.plain.has(text)),
     resultOf: (told) => told,
-    byItself: (askNow) => askProgram(askNow, named, digest === '' ? script : scriptWith(text)),
+    byItself: (askNow) => byItself(askNow, digest === '' ? script : scriptWith(text)),
   });
 }
 

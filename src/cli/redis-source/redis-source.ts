@@ -1,4 +1,4 @@
-/** A running Redis, Valkey or dcache as `kv load` reads it: all keys but streams of one database, of all, or of a cluster, in batches. */
+/** A running Redis, Valkey or dcache as `kv load` reads it: all keys of one database, of all, or of a cluster, in batches. */
 import { asDcacheError, DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import { DATABASES, keyIn, markOf } from '../../store/databases.js';

@@ -107,10 +107,12 @@ export const inspect = {
     const ttlMs = timeLeftMs(present.expiresAtMs, nowMs);
     const { valueBytes, collection } = keys.segments.entry;
     const expiresAtMs = ttlMs === null ? null : present.expiresAtMs;
-    const found = { type: 'inspect', found: true, version, valueBytes, ttlMs, expiresAtMs } as const;
-    if (collection === undefined) return found;
+    // Written out: scripts ask this of every key, and objects that are spread are slow.
+    const [type, found] = ['inspect', true] as const;
+    if (collection === undefined) return { type, found, version, valueBytes, ttlMs, expiresAtMs };
     const { fieldCount } = keys.segments.hashes.found(key);
-    return { ...found, fieldCount, ...(collection === 'hash' ? {} : { of: collection }) };
+    if (collection === 'hash') return { type, found, version, valueBytes, ttlMs, expiresAtMs, fieldCount };
+    return { type, found, version, valueBytes, ttlMs, expiresAtMs, fieldCount, of: collection };
   },
   encode(writer, { key }) {
     writer.uint8(KIND.inspect).lengthAndBytes(key);

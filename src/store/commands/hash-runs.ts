@@ -2,7 +2,7 @@
  * Changes of hashes within a transaction. Those of one hash that follow each other are written once. What all of them write is known before anything is done,
  * since a bucket may be written again and again, and all of it is one entry of a log.
  */
-import { toLatin1 } from '../../base/bytes.js';
+import { bytesEqual, toLatin1 } from '../../base/bytes.js';
 import { BucketMissing, type HashDraft, stepsFor } from '../hashes/hash-draft.js';
 import { decodeHashHead } from '../hashes/hash-head.js';
 import { bucketBytesFor, type HashCost, NO_COST } from '../hashes/hash-store.js';
@@ -31,7 +31,7 @@ function* runsOf(requests: readonly KeyRequest[]): Generator<KeyRequest | readon
 }
 
 function isOfSame(one: ChangeHash, other: ChangeHash): boolean {
-  return (one.change.of ?? 'hash') === (other.change.of ?? 'hash') && Buffer.compare(one.key, other.key) === 0;
+  return (one.change.of ?? 'hash') === (other.change.of ?? 'hash') && bytesEqual(one.key, other.key);
 }
 
 const isRun = (

@@ -21,9 +21,11 @@ import { KEY_COMMAND_OF_KIND, keyCommandOf } from './key-commands.js';
 import type { Present } from './write-options.js';
 
 const KIND = 14;
+/** From cluster version 5 on. */
+const KIND_AT_INDEX = 21;
 
 export const transaction = {
-  kinds: [KIND],
+  kinds: [KIND, KIND_AT_INDEX],
   check(request) {
     const { unchanged, requests } = request;
     const parts = unchanged.length + requests.length;
@@ -42,7 +44,8 @@ export const transaction = {
   },
   isOfVersion2: () => true,
   /** Refused as a whole, or carried out to its end. */
-  decide(keys, { unchanged, requests }) {
+  decide(keys, { unchanged, requests: all }) {
+    const requests = withoutLastDeletes(all);
     const bytesOf = (key: Uint8Array): number | undefined =>
       keys.find(key) === undefined ? undefined : keys.segments.entry.valueBytes;
     for (const { key } of unchanged) keys.dropExpired(key);
@@ -68,14 +71,14 @@ export const transaction = {
     if (!unchanged.every((seen) => isUnchanged(seen, keys.find(seen.key))))
       return { type: 'transaction', replies: null };
     // Replicas of release 0.2.0 may refuse a part for want of memory, and all have to decide alike.
-    const replies = cap.knowsCollections
-      ? room.asPromised(() => carryOutAll(keys, requests))
-      : carryOutAll(keys, requests);
+    const replies = cap.knowsCollections ? room.asPromised(() => carryOutAll(keys, all)) : carryOutAll(keys, all);
     return { type: 'transaction', replies };
   },
-  encode(writer, { unchanged, requests, script }) {
+  encode(writer, { unchanged, requests, script, atIndex }) {
     assert(script === undefined, 'what a script has done is logged');
-    writer.uint8(KIND).varint(unchanged.length);
+    if (atIndex === undefined) writer.uint8(KIND);
+    else writer.uint8(KIND_AT_INDEX).varint(atIndex);
+    writer.varint(unchanged.length);
     for (const { key, version, expiresAtMs } of unchanged)
       writer
         .lengthAndBytes(key)
@@ -84,7 +87,8 @@ export const transaction = {
     writer.varint(requests.length);
     for (const part of requests) keyCommandOf(part).encode(writer, part);
   },
-  decode(reader) {
+  decode(reader, kind) {
+    const atIndex = kind === KIND_AT_INDEX ? reader.varint() : undefined;
     const unchanged: SeenKey[] = [];
     for (let left = reader.varint(); left > 0; left--) {
       const key = reader.lengthAndBytes();
@@ -96,9 +100,15 @@ export const transaction = {
     for (let left = reader.varint(); left > 0; left--) requests.push(decodePart(reader));
     const key = (requests[0] ?? unchanged[0])?.key;
     if (key === undefined) throw new MalformedBytes('a transaction names a key');
-    return { type: 'transaction', key, unchanged, requests };
+    const decoded = { type: 'transaction', key, unchanged, requests } as const;
+    return atIndex === undefined ? decoded : { ...decoded, atIndex };
   },
 } satisfies WriteCommand<RequestOf<'transaction'>>;
+
+/** Those that have to be reckoned with. Deletes at the end write and answer nothing, and a script may have very many. */
+export function withoutLastDeletes(requests: readonly KeyRequest[]): readonly KeyRequest[] {
+  return requests.slice(0, requests.findLastIndex((each) => each.type !== 'delete' || each.returnOld === true) + 1);
+}
 
 function decodePart(reader: ByteReader): KeyRequest {
   const kind = reader.uint8();

@@ -22,12 +22,14 @@ export class KeyWatch {
   private readonly watchers = new Map<string, Set<KeyWatcher>>();
   /** How many of those keys have each hash: a write to any other key is spared making a string of it. */
   private readonly hashes = new Map<number, number>();
+  /** Hear of every key, and of all at once as undefined. */
+  readonly ofAllKeys = new Set<(key: Uint8Array | undefined) => void>();
   /** The letter of each class that is told. */
   private classes = '';
   private onEvent: (event: KeyEvent) => void = () => undefined;
 
   get isEmpty(): boolean {
-    return this.watchers.size === 0 && this.classes === '';
+    return this.watchers.size === 0 && this.classes === '' && this.ofAllKeys.size === 0;
   }
 
   get wantsEvents(): boolean {
@@ -69,12 +71,14 @@ export class KeyWatch {
   }
 
   onChanged(key: Uint8Array): void {
+    if (this.ofAllKeys.size > 0) for (const hear of this.ofAllKeys) hear(key);
     const watchers = this.watchersOf(key);
     if (watchers !== undefined) for (const watcher of watchers) watcher.onChanged();
   }
 
   /** Any key may be another one than this node has seen: after a flush, a snapshot or a take-over. */
   onAllChanged(): void {
+    for (const hear of this.ofAllKeys) hear(undefined);
     for (const watchers of this.watchers.values()) for (const watcher of watchers) watcher.onChanged();
   }
 

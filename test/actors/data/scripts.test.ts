@@ -12,8 +12,10 @@ import { NO_CAP } from '../../../src/store/memory-cap.js';
 import type { KvReply, KvRequest } from '../../../src/store/requests.js';
 import { SegmentKvStore } from '../../../src/store/segment-kv-store.js';
 import { decodeWriteBatch } from '../../../src/store/write-batch.js';
+import { KeyNews } from '../../../src/store/watch/key-news.js';
+import { KeyWatch } from '../../../src/store/watch/key-watch.js';
 import { CLUSTER, member } from '../../cluster/some-members.js';
-import { scripted, toldBy } from '../../adapters/redis/scripts/empty-cache.js';
+import { longIncrement, scripted, toldBy } from '../../adapters/redis/scripts/empty-cache.js';
 import { VirtualScheduler } from '../../support/virtual-scheduler.js';
 
 const K = { keys: ['k'] };
@@ -37,13 +39,14 @@ let applied: number;
 beforeEach(() => {
   scheduler = new VirtualScheduler();
   [submitted, forwarded, applied] = [[], [], 0];
+  const watch = new KeyWatch();
   router = new Router({
-    stateMachine: new StateMachine(new SegmentKvStore()),
+    stateMachine: new StateMachine(new SegmentKvStore({ news: new KeyNews(watch) })),
     forwarder: { forward: (_, request) => void forwarded.push(request) },
     scheduler,
     wallMs: () => 1_000_000 + scheduler.nowMs(),
     memoryRules: NO_CAP,
-    scripts: new NodeScripts(NULL_LOGGER).engine,
+    scripts: new NodeScripts(NULL_LOGGER, watch).engine,
     logger: NULL_LOGGER,
     submit: (requests) => submitted.push(requests),
   });
@@ -192,5 +195,29 @@ describe('scripts', () => {
     expect(scripts.map((script) => script())).toEqual(['+OK\r\n', undefined]);
     await commit(await turn());
     expect(scripts.map((script) => script())).toEqual(['+OK\r\n', '+OK\r\n']);
+  });
+});
+
+describe('a long script', () => {
+  test('lets writes go by, begins anew if one is to its key, and holds up scripts for that', async () => {
+    const all = [longIncrement(), increment(), scripted(INCR, K)].map(execute);
+    await commit(await turn());
+    expect(all.map((each) => each())).toEqual([undefined, '1', undefined]);
+    await commit(await turn());
+    await commit(await turn());
+    expect(all.map((each) => each())).toEqual([':2\r\n', '1', ':3\r\n']);
+  });
+
+  test('does nothing where another entry has come before it in the log, and runs again', async () => {
+    const script = execute(longIncrement());
+    const proposals = await turn();
+    router.onEvent({
+      type: 'committed',
+      entries: [{ term: 1, index: ++applied, type: 'normal', data: new Uint8Array() }],
+    });
+    await commit(proposals);
+    expect(script()).toBeUndefined();
+    await commit(await turn());
+    expect(script()).toBe(':1\r\n');
   });
 });

@@ -98,7 +98,7 @@ test('large strings are copied, and large hashes are refused where nodes cannot 
   for (const field of ['f', 'g']) await client.ask('HSET', 'h', field, large.slice(0, 700_000));
   expect(await client.ask('RENAME', 'h', 'b')).toMatch(/^-ERR a collection of this size needs release 0\.3\.0/);
   expect(await client.ask('STRLEN', 'b')).toBe(':3000000\r\n');
-  expect(await client.ask('DBSIZE')).toBe(':2\r\n');
+  expect(await client.ask('DBSIZE')).toBe(':3\r\n');
 });
 
 test('what is sent behind it waits until it is done', async () => {

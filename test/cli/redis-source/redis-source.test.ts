@@ -70,21 +70,21 @@ test('times to live are what is left, within what dcache takes', async () => {
 test('other types are counted, and strings over a limit are named', async () => {
   const { records, source } = await load(
     await redisWith({
-      ...Object.fromEntries(['s1', 's2', 's3'].map((name) => [name, { type: 'stream' }])),
+      ...Object.fromEntries(['s1', 's2', 's3'].map((name) => [name, { type: 'MBbloom--' }])),
       j: { type: 'ReJSON-RL' },
       ...{ '': { value: 'v' }, ['k'.repeat(70_000)]: { value: 'v' }, taken: { value: 'v' } },
     }),
   );
   expect(records.map(({ key }) => key.toString())).toEqual(['taken']);
   const [types, refused, ...names] = source.leftOut.lines();
-  expect(types).toBe('3 streams and 1 ReJSON-RL left out: dcache does not hold them');
+  expect(types).toBe('3 of type MBbloom-- and 1 ReJSON-RL left out: dcache does not hold them');
   expect(refused).toBe('2 keys left out, over a limit of dcache:');
   expect(names).toEqual([
     '  "": the key is empty',
     expect.stringMatching(/^ {2}k{60}\.\.\.: the key has 70000 bytes, at most 65536/),
   ]);
   expect(source.leftOut.toJSON()).toMatchObject({
-    leftOut: { stream: 3, 'ReJSON-RL': 1 },
+    leftOut: { 'MBbloom--': 3, 'ReJSON-RL': 1 },
     refused: 2,
   });
 });
@@ -127,12 +127,12 @@ test('keys that end or change between two questions are no errors', async () => 
   redis.answer = (name, [key = '']) => {
     if (name === 'PTTL' && key === 'ends') redis.keys.delete(key);
     if (name === 'STRLEN' && key === 'endsLater') redis.keys.delete(key);
-    if (name === 'STRLEN' && key === 'changes') redis.keys.set(key, { type: 'stream' });
+    if (name === 'STRLEN' && key === 'changes') redis.keys.set(key, { type: 'MBbloom--' });
     return undefined;
   };
   const loaded = await load(redis);
   expect(textsOf(loaded)).toEqual({ stays: 'v' });
-  expect(loaded.source.leftOut.lines()).toEqual(['1 stream left out: dcache does not hold them']);
+  expect(loaded.source.leftOut.lines()).toEqual(['1 MBbloom-- left out: dcache does not hold them']);
 });
 
 test.each([
@@ -176,7 +176,7 @@ test('nobody at the port is told', async () => {
 async function clusterOfTwo(): Promise<readonly [FakeRedis, FakeRedis]> {
   const nodes = [
     await redisWith({ a: { value: '1' } }),
-    await redisWith({ b: { value: '2' }, h: { type: 'stream' } }),
+    await redisWith({ b: { value: '2' }, h: { type: 'MBbloom--' } }),
   ] as const;
   const row = (first: number, last: number, { port }: FakeRedis): string =>
     `*3\r\n:${first}\r\n:${last}\r\n*2\r\n$-1\r\n:${port}\r\n`;

@@ -18,7 +18,7 @@ import type { PlaneParts, PlaneSetup, SimPlane } from '../sim-mode.js';
 import { SimSnapshotFiles } from '../snapshot-files.js';
 import type { EccParameters } from '../scenario/ecc-parameters.js';
 import type { SimThread } from '../thread.js';
-import { SCRIPTS } from '../as-script.js';
+import { scriptsOf } from '../as-script.js';
 import { simCompression } from '../sim-compression.js';
 import type { World } from '../world.js';
 import { bondTo } from '../../../src/adapters/grpc/cluster-bond.js';
@@ -101,7 +101,7 @@ export class EccSimPlane implements SimPlane {
       readGrant: leaseReader(memory),
       processorMs: () => thread.nowMs() * ecc.placeLoads.processors,
       compression: world.parameters.compresses ? simCompression(thread, prng.fork()) : undefined,
-      scripts: SCRIPTS,
+      scripts: scriptsOf(parts.watch),
       watch: parts.watch,
       files: new SimSnapshotFiles(disk.folder, thread, world.parameters.disk.maxFileStepMs, prng.fork()),
       recoveryRate: ecc.recoveryRate,

@@ -70,8 +70,8 @@ export const ECC_MUTATIONS = [
     name: 'transaction-half-done',
     breaks: 'a transaction happens as a whole',
     file: 'src/store/commands/transaction.ts',
-    find: 'replies: carryOutAll(keys, requests)',
-    put: "replies: carryOutAll(keys, requests.map((request, i) => (i > 0 && request.type === 'set' ? { type: 'inspect', key: request.key } : request)))",
+    find: '() => carryOutAll(keys, all)',
+    put: "() => carryOutAll(keys, all.map((request, i) => (i > 0 && request.type === 'set' ? { type: 'inspect', key: request.key } : request)))",
   },
   {
     name: 'hash-half-changed',

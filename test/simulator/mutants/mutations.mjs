@@ -272,8 +272,8 @@ export const MUTATIONS = [
     name: 'script-on-what-has-changed',
     breaks: 'what a script has done is carried out only if its keys are still as it has read them',
     file: 'src/actors/data/script-path.ts',
-    find: 'unchanged: engine.seen, requests }',
-    put: 'unchanged: requests.length > 0 ? [] : engine.seen, requests }',
+    find: 'unchanged: engine.seen,',
+    put: 'unchanged: engine.changes().length > 0 ? [] : engine.seen,',
   },
   {
     name: 'value-kept-packed-with-a-closed-dictionary',
@@ -316,5 +316,12 @@ export const MUTATIONS = [
     file: 'src/actors/data/router.ts',
     find: 'onApplied(this.ownTerms.has(entry.term))',
     put: 'onApplied(this.leads())',
+  },
+  {
+    name: 'long-script-deaf-to-changes',
+    breaks: 'I27: a script that runs in turns begins anew when a key that it has seen changes',
+    file: 'src/actors/data/long-scripts.ts',
+    find: 'if (this.underWay?.script.isOvertaken === true) this.drop();',
+    put: 'if (this.underWay?.script.isOvertaken === true && !this.isReady) this.drop();',
   },
 ];

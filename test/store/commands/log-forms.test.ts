@@ -68,6 +68,11 @@ test.each<[string, WriteRequest, string]>([
     '1301611306010161026263010161',
   ],
   ['new name of a hash', { type: 'change-hash', key, change: { type: 'take-over', from: value } }, '13016107026263'],
+  [
+    'what a long script has done',
+    { type: 'transaction', key, unchanged: [], requests: [{ type: 'inspect', key }], atIndex: 7 },
+    '15070001100161',
+  ],
   ['removal of fields', { type: 'change-hash', key, change: { type: 'remove', names: [key] } }, '13016103010161'],
   [
     'increment in a field',

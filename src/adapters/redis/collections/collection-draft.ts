@@ -5,6 +5,7 @@
 import { fromLatin1 } from '../../../base/bytes.js';
 import type { Ordered } from '../../../order/ordered.js';
 import type { Collection } from '../../../store/collection.js';
+import type { Field } from '../../../store/hashes/fields.js';
 import { valuesIn } from '../../../store/hashes/hash-answers.js';
 import type { KeyRequest } from '../../../store/requests.js';
 import { asked, type KeyAnswer } from '../plan.js';
@@ -64,10 +65,14 @@ export class CollectionDraft {
   /** What is new first: a collection without fields ends, and its time to live with it. */
   *save(): Steps<void> {
     const { key, of } = this;
-    const changed = [...this.changed].map((name) => ({ name: fromLatin1(name), value: this.fields.get(name) }));
+    const fields: Field[] = [];
+    const names: Uint8Array[] = [];
+    for (const name of this.changed) {
+      const value = this.fields.get(name);
+      if (value === undefined) names.push(fromLatin1(name));
+      else fields.push({ name: fromLatin1(name), value });
+    }
     this.changed.clear();
-    const fields = changed.flatMap(({ name, value }) => (value === undefined ? [] : [{ name, value }]));
-    const names = changed.flatMap(({ name, value }) => (value === undefined ? [name] : []));
     if (fields.length > 0) yield* asked({ type: 'change-hash', key, change: { type: 'set', fields, of } });
     if (names.length > 0) yield* asked({ type: 'change-hash', key, change: { type: 'remove', names, of } });
   }

@@ -21,8 +21,8 @@ export const entryReply = ({ id, content }: Entry): Reply => [idText(id), conten
 
 interface Trim {
   /** How many may stay, or from which name on. */
-  readonly most?: number;
-  readonly from?: bigint;
+  readonly most?: number | undefined;
+  readonly from?: bigint | undefined;
   /** So many are removed at most. */
   readonly limit: number;
 }
@@ -69,7 +69,11 @@ function optionsIn(args: readonly Buffer[], isAdding: boolean): AddOptions {
     throw syntaxError('LIMIT cannot be used without specifying a trimming strategy');
   }
   if (limit !== undefined && !isAbout) throw syntaxError('LIMIT cannot be used without the special ~ option');
-  return { trim: trim && { ...trim, limit: (limit ?? (isAbout ? USUAL_LIMIT : 0)) || Infinity }, onlyIfThere, end: i };
+  return {
+    trim: trim && { most: trim.most, from: trim.from, limit: (limit ?? (isAbout ? USUAL_LIMIT : 0)) || Infinity },
+    onlyIfThere,
+    end: i,
+  };
 }
 
 function* trimBy(stream: Stream, { most, from, limit }: Trim): Steps<number> {

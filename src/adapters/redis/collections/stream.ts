@@ -7,7 +7,7 @@
  */
 import { ByteReader } from '../../../base/byte-reader.js';
 import { ByteWriter } from '../../../base/byte-writer.js';
-import { ByteSlab, toLatin1 } from '../../../base/bytes.js';
+import { bytesEqual, ByteSlab, toLatin1 } from '../../../base/bytes.js';
 import { CollectionDraft, type Order, type Steps } from './collection-draft.js';
 import { Ordered, ROOT_NAME } from '../../../order/ordered.js';
 import { Group } from './stream-group.js';
@@ -155,7 +155,7 @@ export class Stream {
       .varint(added)
       .written();
     const old = yield* this.draft.get(STATE);
-    if (old === undefined || Buffer.compare(old, state) !== 0) this.draft.set(STATE, state);
+    if (old === undefined || !bytesEqual(old, state)) this.draft.set(STATE, state);
     this.isThere = true;
     this.order.save();
     yield* this.draft.save();

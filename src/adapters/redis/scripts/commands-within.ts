@@ -1,4 +1,5 @@
 /** Commands as scripts and transactions run them where their keys are, on a copy of these: those about single keys, and a few about none. */
+import { EMPTY_BYTES } from '../../../base/bytes.js';
 import { DcacheError } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
 import { namesOf } from '../../../store/commands/change-hash.js';
@@ -39,7 +40,7 @@ export interface CommandsWithin {
   /** Those that may be used, as the store knows them. */
   readonly keys: Set<string>;
   /** Of a script that may use others. */
-  readonly scope?: WiderScope;
+  readonly scope?: WiderScope | undefined;
   isReadOnly: boolean;
   /** What is too large ends all of them: it is no reply. */
   readonly refusesLarge?: true;
@@ -60,8 +61,7 @@ const ABOUT_ALL = new Set(['scan', 'keys', 'randomkey', 'dbsize', 'flushdb', 'fl
 /** Carries a command out. What fails is a reply. */
 export function commandWithin(within: CommandsWithin, all: readonly Buffer[]): Reply {
   try {
-    const [first, ...words] = all;
-    const name = first?.toString('latin1').toLowerCase() ?? '';
+    const [name, words] = [textOf(all[0] ?? EMPTY_BYTES).toLowerCase(), all.slice(1)];
     const command = within.table.get(name);
     if (command === undefined) {
       const reason = whyAbsent(name);
@@ -202,8 +202,11 @@ function select({ scope }: CommandsWithin, [index]: readonly Buffer[]): Reply {
 
 /** One that a script has built has to lie with those that it declares, and is held against the rights of its user. @throws CommandError, KeyNeeded */
 function requireUsable({ keys, scope }: CommandsWithin, key: Uint8Array): void {
-  const text = textOf(key);
-  if (keys.has(text)) return;
+  if (scope !== undefined && mayUseKey(scope, nameOf(key))) {
+    checkKey(key);
+    if (scope.isHere(key)) return;
+  }
+  if (keys.has(textOf(key))) return;
   const name = Buffer.from(nameOf(key)).toString().slice(0, 200);
   if (scope === undefined) {
     throw new CommandError(
@@ -211,9 +214,7 @@ function requireUsable({ keys, scope }: CommandsWithin, key: Uint8Array): void {
     );
   }
   if (!mayUseKey(scope, nameOf(key))) throw new CommandError(`NOPERM the user may not use the key "${name}"`);
-  checkKey(key);
-  if (!scope.isHere(key)) throw elsewhere(name, scope.isCluster);
-  keys.add(text);
+  throw elsewhere(name, scope.isCluster);
 }
 
 function elsewhere(name: string, isCluster: boolean): CommandError {

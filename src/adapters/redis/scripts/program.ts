@@ -4,7 +4,7 @@
  */
 import { ByteReader } from '../../../base/byte-reader.js';
 import { ByteWriter } from '../../../base/byte-writer.js';
-import { EMPTY_BYTES, fromLatin1 } from '../../../base/bytes.js';
+import { EMPTY_BYTES, fromLatin1, toLatin1 } from '../../../base/bytes.js';
 import type { SeenKey } from '../../../store/requests.js';
 import type { Protocol } from '../replies.js';
 
@@ -108,7 +108,9 @@ function scopeIn(reader: ByteReader): ScriptScope {
   const database = reader.uint8();
   const isCluster = database === CLUSTER;
   return {
-    ...{ database: isCluster ? 0 : database, isCluster, declared: reader.varint() },
+    database: isCluster ? 0 : database,
+    isCluster,
+    declared: reader.varint(),
     prefixes: listIn(reader, bytesIn),
   };
 }
@@ -127,6 +129,11 @@ function seenIn(reader: ByteReader): SeenKey {
   const [key, version, end] = [reader.lengthAndBytes(), reader.varint(), reader.varint()];
   return { key, version, expiresAtMs: end === 0 ? null : end - 1 };
 }
+
+/** What a script tells that may get through if it runs in turns (store/scripts.ts). */
+export const TOO_MUCH_AT_ONCE = fromLatin1(
+  '-ERR the script takes too much time and was stopped, over many keys or elements; nothing is done\r\n',
+);
 
 /** What a list of commands has come to, in front of the replies. */
 const OUTCOME = { tooLarge: 0, done: 1, changed: 2 } as const;
@@ -153,5 +160,6 @@ export function decodeReplies(told: Uint8Array): CommandReplies {
 
 /** Bytes as strings of Lua: as toLatin1 (base/bytes.ts), faster for long ones. */
 export function textOf(bytes: Uint8Array): string {
+  if (bytes.length <= 32) return toLatin1(bytes);
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString('latin1');
 }

@@ -39,11 +39,21 @@ const WORD_STEPS = 20;
 const ITEM_STEPS = 5;
 const BYTES_A_STEP = 4;
 
+/** Up to here a loop is faster than the call into the engine. */
+const SHORT_WORD = 48;
+
+function bytesOf(text: string): Buffer {
+  if (text.length > SHORT_WORD) return Buffer.from(text, 'latin1');
+  const bytes = Buffer.allocUnsafe(text.length);
+  for (let i = 0; i < text.length; i++) bytes[i] = text.charCodeAt(i);
+  return bytes;
+}
+
 function wordOf(value: Value): Buffer | undefined {
-  if (typeof value === 'string') return Buffer.from(value, 'latin1');
+  if (typeof value === 'string') return bytesOf(value);
   if (typeof value !== 'number') return undefined;
   const isPlain = Number.isSafeInteger(value) && !Object.is(value, -0);
-  return Buffer.from(isPlain ? String(value) : general(value, DIGITS));
+  return bytesOf(isPlain ? String(value) : general(value, DIGITS));
 }
 
 function raised(args: Arguments, err: string): LuaError {

@@ -9,8 +9,15 @@ import { LIMITS } from '../../../base/limits.js';
 import { errorFields } from '../../../base/log.js';
 import { DraftStore, type ReadKey } from '../../../store/draft-store.js';
 import { nameOf } from '../../../store/databases.js';
-import type { KeyEvent, KeyRequest, Script, SeenKey } from '../../../store/requests.js';
-import { type BuiltKeys, KeyNeeded, type ScriptAnswer, type ScriptEngine } from '../../../store/scripts.js';
+import { type KeyEvent, type KeyRequest, requestBytes, type Script, type SeenKey } from '../../../store/requests.js';
+import {
+  type BuiltKeys,
+  KeyNeeded,
+  type LongScript,
+  type ScriptAnswer,
+  type ScriptedTransaction,
+  type ScriptEngine,
+} from '../../../store/scripts.js';
 import type { KeyWatch } from '../../../store/watch/key-watch.js';
 import { library } from '../../lua/arguments.js';
 import { Interpreter } from '../../lua/interpreter.js';
@@ -18,9 +25,10 @@ import { type Bounds, Stopped } from '../../lua/machine.js';
 import { CompileError } from '../../lua/syntax.js';
 import { LuaError, type LuaFunction, LuaTable, type Value } from '../../lua/values.js';
 import { type Command, CommandError } from '../command.js';
+import type { Reply } from '../replies.js';
 import { commandWithin, type CommandsWithin } from './commands-within.js';
 import { AnswerTooLong, errorText, luaReply } from './lua-replies.js';
-import { type CommandList, decodeProgram, type Program, textOf } from './program.js';
+import { type CommandList, decodeProgram, type Program, textOf, TOO_MUCH_AT_ONCE } from './program.js';
 import { type BatchedProgram, decodeBatch, encodeAllTold } from './program-batch.js';
 import { type PublishedMessage, withMessages } from './published.js';
 import { runCommands } from './command-list.js';
@@ -34,6 +42,14 @@ const BYTES_A_STEP = 128;
 const FIELD_STEPS = 16;
 /** What a field counts as, beside its bytes, in a transaction. */
 const FIELD_BYTES = 96;
+
+/** A script that is stopped after it has come upon so many keys or elements may run in turns. */
+const MANY_ITEMS = 200;
+/** What it may take then for each: several times of what BullMQ needs to remove a job. */
+const ITEM_STEPS = 5_000;
+const ITEM_BYTES = 2_048;
+/** A few milliseconds. */
+const STEPS_A_TURN = 100_000;
 
 interface Compiled {
   readonly run: LuaFunction;
@@ -56,6 +72,8 @@ export class ScriptRunner implements ScriptEngine {
   /** By their text. */
   private readonly compiled = new Map<string, Compiled>();
   private compiledBytes = 0;
+  /** Items in one reply to a command of the script that runs. */
+  private longestReply = 0;
   /** Texts of these, by their digests. */
   private readonly sources = new Map<string, string>();
   /** Of the request that runs: steps of scripts, and bytes that lists of commands handle. */
@@ -98,16 +116,84 @@ export class ScriptRunner implements ScriptEngine {
       const batch = decodeBatch(program);
       return batch === undefined ? this.runOne({ program, readsOnly }, keys) : this.runAll(batch, readsOnly, keys);
     } catch (error) {
-      if (error instanceof MalformedBytes) return stopped(`the script cannot be read: ${error.message}`);
-      if (error instanceof AnswerTooLong)
-        return stopped(`the script answers more than ${LIMITS.maxTransactionBytes} bytes`);
-      if (error instanceof Stopped) return stopped(`the script takes too much ${error.why} and was stopped`);
-      if (error instanceof KeyNeeded) throw error;
-      if (error instanceof RangeError) return stopped('the script takes too much memory and was stopped');
-      // A defect, which is no reason to end: the same script would end the next node as well.
-      this.log.error(errorFields(error), 'a script failed');
-      return stopped('the script has come to a defect of the server');
+      return this.stoppedBy(error);
     }
+  }
+
+  private stoppedBy(error: unknown): ScriptAnswer {
+    if (error instanceof MalformedBytes) return stopped(`the script cannot be read: ${error.message}`);
+    if (error instanceof AnswerTooLong)
+      return stopped(`the script answers more than ${LIMITS.maxTransactionBytes} bytes`);
+    if (error instanceof Stopped) {
+      return this.items >= MANY_ITEMS
+        ? { told: TOO_MUCH_AT_ONCE, isStopped: true }
+        : stopped(`the script takes too much ${error.why} and was stopped`);
+    }
+    if (error instanceof KeyNeeded) throw error;
+    if (error instanceof RangeError) return stopped('the script takes too much memory and was stopped');
+    // A defect, which is no reason to end: the same script would end the next node as well.
+    this.log.error(errorFields(error), 'a script failed');
+    return stopped('the script has come to a defect of the server');
+  }
+
+  /** How much of what is stored the script goes through, as far as that is known. */
+  private get items(): number {
+    return Math.min(Math.max(this.draft.foundKeys, this.longestReply), LIMITS.maxLongScriptKeys);
+  }
+
+  beginLong({ script, requests }: ScriptedTransaction, read: ReadKey, nowMs: number, isHere?: BuiltKeys): LongScript {
+    const { watch } = this;
+    const own = new ScriptRunner(this.table, this.log, this.bounds);
+    const { draft } = own;
+    own.begin(read, nowMs, isHere, true);
+    own.events = watch?.wantsEvents === true ? [] : undefined;
+    draft.keepLittle();
+    const turns = own.inTurns(script, requests);
+    const hear = (key: Uint8Array | undefined): void =>
+      void (long.isOvertaken ||= key === undefined || draft.hasSeen(key));
+    let effects: ReturnType<LongScript['effects']> | undefined;
+    const long = {
+      isOvertaken: false,
+      effects: () => (effects ??= { unchanged: draft.dependedOn, requests: draft.changes() }),
+      end: () => void watch?.ofAllKeys.delete(hear),
+      step(): ScriptAnswer | undefined {
+        if (watch === undefined) return stopped('this node runs no long scripts');
+        const answer = turns.next().value;
+        if (answer === undefined || answer.isStopped) return answer;
+        return fitsAnEntry(long.effects()) ? answer : stopped('the script changes too many keys');
+      },
+    };
+    watch?.ofAllKeys.add(hear);
+    return long;
+  }
+
+  /** It may take more for each item that it goes through, so that a loop without end is stopped all the same. */
+  private *inTurns({ program, readsOnly }: Script, keys: readonly KeyRequest[]): Generator<undefined, ScriptAnswer> {
+    const published: PublishedMessage[] = [];
+    let [steps, bytes] = [this.bounds.steps, this.bounds.bytes];
+    let reply: string;
+    try {
+      const decoded = decodeProgram(program.subarray(1));
+      if ('commands' in decoded) throw new MalformedBytes('commands do not run in turns');
+      const source = textOf(decoded.text);
+      try {
+        const { run, host } = this.prepare(decoded, source, readsOnly, keys, published);
+        const turns = this.interpreter.runInTurns(run, this.bounds, STEPS_A_TURN);
+        let turn = turns.next();
+        for (; turn.done !== true; turn = turns.next()) {
+          [steps, bytes] = [steps - turn.value.steps, bytes - turn.value.bytes];
+          if (steps + this.items * ITEM_STEPS < 0) throw new Stopped('time');
+          if (bytes + this.items * ITEM_BYTES < 0) throw new Stopped('memory');
+          yield;
+        }
+        reply = luaReply(turn.value, decoded.protocol, host.protocol);
+      } catch (error) {
+        reply = this.errorReply(error, source);
+      }
+    } catch (error) {
+      return this.stoppedBy(error);
+    }
+    return { told: withMessages(Buffer.from(reply, 'latin1'), published), events: this.events ?? [], isStopped: false };
   }
 
   /** @param source of a script that has come without it */
@@ -170,40 +256,65 @@ export class ScriptRunner implements ScriptEngine {
   }
 
   private replyOf(
-    { args, protocol, mayPublish, scope }: Program,
+    program: Program,
     source: string,
     readsOnly: boolean,
     keys: readonly KeyRequest[],
     messages: PublishedMessage[],
   ): string {
-    const { table, draft, nowMs, interpreter } = this;
-    const declared = keys.slice(0, scope?.declared).map(({ key }) => key);
-    const onBytes = (bytes: number, fields: number): void => {
-      interpreter.machine.step(bytes / BYTES_A_STEP + fields * FIELD_STEPS);
-    };
-    const { isHere, events } = this;
-    const within: CommandsWithin = {
-      ...{ table, draft, keys: new Set(declared.map(textOf)), isReadOnly: readsOnly, nowMs, onBytes, events },
-      ...(scope && { scope: { ...scope, isHere } }),
-      ...(mayPublish === true && { published: messages }),
-    };
-    const host: ScriptHost = { protocol: 2, log: this.log, command: (words) => commandWithin(within, words) };
-    this.host = host;
+    const { interpreter } = this;
     try {
-      const script = this.functionOf(source);
-      within.isReadOnly ||= script.writesNothing;
-      interpreter.setGlobal('KEYS', new LuaTable(declared.map((key) => textOf(nameOf(key)))));
-      interpreter.setGlobal('ARGV', new LuaTable(args.map(textOf)));
-      return luaReply(
-        interpreter.run(script.run, { steps: this.left.steps, bytes: this.bounds.bytes }),
-        protocol,
-        host.protocol,
-      );
+      const { run, host } = this.prepare(program, source, readsOnly, keys, messages);
+      try {
+        return luaReply(
+          interpreter.run(run, { steps: this.left.steps, bytes: this.bounds.bytes }),
+          program.protocol,
+          host.protocol,
+        );
+      } finally {
+        this.left.steps = interpreter.machine.stepsLeft;
+      }
     } catch (error) {
       return this.errorReply(error, source);
-    } finally {
-      this.left.steps = Math.min(this.left.steps, interpreter.machine.stepsLeft);
     }
+  }
+
+  /** Gives a script its keys, its arguments and its commands. @throws CompileError, CommandError */
+  private prepare(
+    { args, mayPublish, scope }: Program,
+    source: string,
+    readsOnly: boolean,
+    keys: readonly KeyRequest[],
+    messages: PublishedMessage[],
+  ): { readonly run: LuaFunction; readonly host: ScriptHost } {
+    const { table, draft, nowMs, interpreter, isHere, events } = this;
+    const { run, writesNothing } = this.functionOf(source);
+    const declared = keys.slice(0, scope?.declared).map(({ key }) => key);
+    const texts = declared.map(textOf);
+    const within: CommandsWithin = {
+      table,
+      draft,
+      nowMs,
+      events,
+      keys: new Set(texts),
+      isReadOnly: readsOnly || writesNothing,
+      scope: scope && { database: scope.database, isCluster: scope.isCluster, prefixes: scope.prefixes, isHere },
+      published: mayPublish === true ? messages : undefined,
+      onBytes: (bytes, fields) => interpreter.machine.step(bytes / BYTES_A_STEP + fields * FIELD_STEPS),
+    };
+    const command = (words: readonly Buffer[]): Reply => {
+      const reply = commandWithin(within, words);
+      this.longestReply = Math.max(this.longestReply, lengthOf(reply));
+      return reply;
+    };
+    this.longestReply = 0;
+    this.host = { protocol: 2, log: this.log, command };
+    interpreter.setGlobal(
+      'KEYS',
+      new LuaTable(declared.map((key, i) => texts[i]?.slice(key.length - nameOf(key).length))),
+    );
+    interpreter.setGlobal('ARGV', new LuaTable(args.map(textOf)));
+    return { run, host: this.host };
   }
 
   private errorReply(error: unknown, source: string): string {
@@ -241,6 +352,20 @@ export class ScriptRunner implements ScriptEngine {
     }
     return made;
   }
+}
+
+function lengthOf(reply: Reply): number {
+  if (typeof reply !== 'object' || reply === null || reply instanceof Uint8Array) return 0;
+  if (!('type' in reply)) return reply.length;
+  return 'items' in reply ? reply.items.length : 'entries' in reply ? reply.entries.length : 0;
+}
+
+function fitsAnEntry({ unchanged, requests }: ReturnType<LongScript['effects']>): boolean {
+  const bytes = requests.reduce(
+    (sum, each) => sum + requestBytes(each),
+    unchanged.reduce((sum, { key }) => sum + key.length, 0),
+  );
+  return Math.max(unchanged.length, requests.length) <= LIMITS.maxLongScriptKeys && bytes <= LIMITS.maxHashChangeBytes;
 }
 
 function digestOf(source: string): string {

@@ -21,7 +21,7 @@ export default class KvLoad extends BaseCommand {
 
 Exports of a Redis are loaded if they are JSON of redis-dump or rdb-tools, those of memcached if memcached-tool has written them.
 
-Of a Redis or Valkey, or of another dcache at its Redis port, all keys but streams are copied, each into its database, with the times that they have left, or those of a whole Redis Cluster: redis://[[user]:password@]host[:port][/database], rediss:// for TLS. With a number only that database is copied, into database 0. The password can also be in REDISCLI_AUTH, where no list of processes shows it. Other types are counted and left out. The Redis goes on serving; what is written there meanwhile may be copied or not.`;
+Of a Redis or Valkey, or of another dcache at its Redis port, all keys but those of modules are copied, each into its database, with the times that they have left, or those of a whole Redis Cluster: redis://[[user]:password@]host[:port][/database], rediss:// for TLS. With a number only that database is copied, into database 0. The password can also be in REDISCLI_AUTH, where no list of processes shows it. Other types are counted and left out. The Redis goes on serving; what is written there meanwhile may be copied or not.`;
   static override examples = [
     '<%= config.bin %> kv load fruit.jsonl',
     '<%= config.bin %> kv load fruit.csv nuts.csv --ttl 1h',

@@ -8,7 +8,7 @@ import { DcacheError } from '../../../../src/base/errors.js';
 import { NULL_LOGGER } from '../../../../src/base/log.js';
 import type { Bounds } from '../../../../src/adapters/lua/machine.js';
 import { isWrite, type KeyRequest, type KvReply, type KvRequest } from '../../../../src/store/requests.js';
-import { isScripted, type ScriptedTransaction } from '../../../../src/store/scripts.js';
+import { isScripted, LONG_SIGN, type ScriptedTransaction } from '../../../../src/store/scripts.js';
 import { SegmentKvStore } from '../../../../src/store/segment-kv-store.js';
 import { NO_CAP } from '../../../../src/store/memory-cap.js';
 import { KeyNews } from '../../../../src/store/watch/key-news.js';
@@ -35,6 +35,14 @@ export function scripted(
   const program = encodeProgram({ text: latin1(text), args: args.map(latin1), protocol, ...wide });
   const key = requests[0]?.key ?? new Uint8Array();
   return { type: 'transaction', key, unchanged: [], requests, script: { program, readsOnly } };
+}
+
+/** Reads `k`, is busy for several turns, and adds one. */
+export function longIncrement(): ScriptedTransaction {
+  const text =
+    "local old = redis.call('GET', KEYS[1]) or 0 for i = 1, 500000 do end redis.call('SET', KEYS[1], old + 1) return old + 1";
+  const request = scripted(text, { keys: ['k'] });
+  return { ...request, script: { program: Uint8Array.of(LONG_SIGN, ...request.script.program), readsOnly: false } };
 }
 
 /** What a script was answered, as text. */

@@ -1,0 +1,94 @@
+/**
+ * A script that runs in turns, in either mode (docs/replication.md, I27). Everything else is served meanwhile, but for scripts that declare one of its
+ * keys: they would make it begin anew, as any write does to a key that it has looked at. There is one at a time, since each may hold much memory.
+ */
+import { toLatin1 } from '../../base/bytes.js';
+import {
+  isLongScript,
+  KeyNeeded,
+  type LongScript,
+  type ScriptAnswer,
+  type ScriptedTransaction,
+} from '../../store/scripts.js';
+import type { Scheduler } from '../runtime/scheduler.js';
+import type { PendingRequest } from './request-router.js';
+
+interface UnderWay {
+  readonly pending: PendingRequest;
+  readonly keys: ReadonlySet<string>;
+  readonly script: LongScript;
+  /** Undefined while it runs. */
+  outcome?: ScriptAnswer | KeyNeeded | undefined;
+}
+
+export class LongScripts {
+  private readonly scheduler: Pick<Scheduler, 'nextTurn'>;
+  private readonly onProgress: () => void;
+  private current: UnderWay | undefined;
+
+  /** @param onProgress whoever was told to wait may ask again */
+  constructor(scheduler: Pick<Scheduler, 'nextTurn'>, onProgress: () => void) {
+    this.scheduler = scheduler;
+    this.onProgress = onProgress;
+  }
+
+  /** Whether one has run to its end, and waits for `take`. */
+  get isReady(): boolean {
+    return this.underWay?.outcome !== undefined;
+  }
+
+  /** Whether a script has to wait for the one that is under way. */
+  holdsUp(request: ScriptedTransaction): boolean {
+    const { underWay } = this;
+    if (underWay === undefined || underWay.pending.request === request) return false;
+    return isLongScript(request) || request.requests.some(({ key }) => underWay.keys.has(toLatin1(key)));
+  }
+
+  /**
+   * Of a long script that is not held up: what has come of it, which holds in this turn. Undefined: it runs, or has just been begun.
+   * @throws KeyNeeded
+   */
+  take(
+    pending: PendingRequest,
+    request: ScriptedTransaction,
+    begin: () => LongScript,
+  ): (ScriptAnswer & ReturnType<LongScript['effects']>) | undefined {
+    if (this.underWay?.script.isOvertaken === true) this.drop();
+    if (this.current === undefined) {
+      const keys = new Set(request.requests.map(({ key }) => toLatin1(key)));
+      this.current = { pending, keys, script: begin() };
+      this.stepLater(this.current);
+    }
+    const { outcome, script } = this.current;
+    if (outcome === undefined) return undefined;
+    this.drop();
+    this.scheduler.nextTurn(this.onProgress);
+    if (outcome instanceof KeyNeeded) throw outcome;
+    return { ...outcome, ...(outcome.isStopped ? { unchanged: [], requests: [] } : script.effects()) };
+  }
+
+  /** Nothing of it has happened. */
+  drop(): void {
+    this.current?.script.end();
+    this.current = undefined;
+  }
+
+  private get underWay(): UnderWay | undefined {
+    if (this.current?.pending.settled === true) this.drop();
+    return this.current;
+  }
+
+  private stepLater(own: UnderWay): void {
+    this.scheduler.nextTurn(() => {
+      if (this.underWay !== own || own.script.isOvertaken) return this.onProgress();
+      try {
+        own.outcome = own.script.step();
+      } catch (error) {
+        if (!(error instanceof KeyNeeded)) throw error;
+        own.outcome = error;
+      }
+      if (own.outcome === undefined) this.stepLater(own);
+      else this.scheduler.nextTurn(this.onProgress);
+    });
+  }
+}

@@ -1,0 +1,126 @@
+/**
+ * `npm run bench -- jobs`: BullMQ on three nodes of raft mode, beside Redis with `appendfsync always`; they take turns. BullMQ is found by NODE_PATH.
+ *
+ *   --jobs=10000 --rounds=3    added by thousands, and then worked by 50 workers at all nodes
+ *   --remove                   instead: `drain` and `clean` of so many, while another client asks for another key
+ *   --mode=ecc                 in database 8
+ */
+import { createRequire } from 'node:module';
+import { cpus } from 'node:os';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { parseArgs } from 'node:util';
+import { Redis } from 'ioredis';
+import { cpuSecondsOf } from '../../src/bench/measure/proc.js';
+import { startSystem, type System } from './redis/systems.js';
+
+interface Options {
+  readonly connection: { readonly port: number; readonly db: number };
+}
+
+/** As far as it is used here. */
+interface BullMq {
+  readonly Queue: new (
+    name: string,
+    options: Options,
+  ) => {
+    addBulk(jobs: readonly object[]): Promise<unknown>;
+    drain(): Promise<void>;
+    clean(graceMs: number, limit: number, state: string): Promise<unknown>;
+    count(): Promise<number>;
+    close(): Promise<void>;
+  };
+  readonly Worker: new (
+    name: string,
+    work: () => Promise<void>,
+    options: Options,
+  ) => {
+    on(event: 'completed', listener: () => void): unknown;
+    close(): Promise<void>;
+  };
+}
+
+const { Queue, Worker } = createRequire(import.meta.url)('bullmq') as BullMq;
+const { values: flags } = parseArgs({
+  options: {
+    jobs: { type: 'string', default: '10000' },
+    rounds: { type: 'string', default: '3' },
+    remove: { type: 'boolean', default: false },
+    mode: { type: 'string', default: 'raft' },
+  },
+});
+const [jobs, mode] = [Number(flags.jobs), flags.mode === 'ecc' ? 'ecc' : 'raft'] as const;
+const WORKERS = 50;
+const BULK = 1_000;
+
+const at = ({ doors }: System, door = 0): Options => ({
+  connection: { port: doors[door % doors.length]?.port ?? 0, db: mode === 'ecc' ? 8 : 0 },
+});
+
+async function measure(system: System, what: string, work: () => Promise<unknown>): Promise<void> {
+  const other = new Redis(at(system).connection);
+  await other.ping();
+  const pids = [...system.pids, process.pid];
+  const [before, startMs] = [pids.map((pid) => cpuSecondsOf([pid])), performance.now()];
+  const seconds = work().then(() => (performance.now() - startMs) / 1000);
+  let longestMs = 0;
+  while ((await Promise.race([seconds, sleep(20)])) === undefined) {
+    const askedMs = performance.now();
+    await other.get('another key');
+    longestMs = Math.max(longestMs, performance.now() - askedMs);
+  }
+  other.disconnect();
+  const micros = pids.map((pid, i) => Math.round((1e6 * (cpuSecondsOf([pid]) - (before[i] ?? 0))) / jobs));
+  const times = `µs for each: ${micros.slice(0, -1).join(' + ')} of servers, ${micros.at(-1)} of BullMQ`;
+  console.log(
+    `${system.name}, ${what}: ${Math.round(jobs / (await seconds))} jobs a second; ${times}; longest GET ${Math.round(longestMs)} ms`,
+  );
+}
+
+async function workAll(system: System, name: string): Promise<void> {
+  const workers: InstanceType<BullMq['Worker']>[] = [];
+  let done = 0;
+  await measure(
+    system,
+    'work',
+    () =>
+      new Promise<void>((resolve) => {
+        for (let i = 0; i < WORKERS; i++) workers.push(new Worker(name, () => Promise.resolve(), at(system, i)));
+        for (const worker of workers) worker.on('completed', () => (++done === jobs ? resolve() : undefined));
+      }),
+  );
+  await Promise.all(workers.map((worker) => worker.close()));
+}
+
+async function runRound(system: System, name: string): Promise<void> {
+  const queue = new Queue(name, at(system));
+  for (const what of flags.remove ? ['drain', 'clean'] : ['work']) {
+    await measure(system, 'add', async () => {
+      for (let from = 0; from < jobs; from += BULK) {
+        await queue.addBulk(
+          Array.from({ length: Math.min(BULK, jobs - from) }, (_, i) => ({ name: 'mail', data: { to: from + i } })),
+        );
+      }
+    });
+    if (what === 'work') await workAll(system, name);
+    else await measure(system, what, () => (what === 'drain' ? queue.drain() : queue.clean(0, 0, 'wait')));
+    if ((await queue.count()) > 0) throw new Error(`jobs are left after ${what}`);
+  }
+  await queue.close();
+}
+
+const systems: System[] = [];
+try {
+  for (const key of flags.remove ? (['dcache'] as const) : (['dcache', 'redis'] as const)) {
+    const system = await startSystem(key, mode, new AbortController().signal);
+    systems.push(system);
+    if (key !== 'redis') continue;
+    const redis = new Redis(at(system).connection);
+    await redis.config('SET', 'appendonly', 'yes', 'appendfsync', 'always');
+    redis.disconnect();
+  }
+  for (let round = 0; round < Number(flags.rounds); round++)
+    for (const system of systems) await runRound(system, `q${round}`);
+} finally {
+  await Promise.all(systems.map((system) => system.stop()));
+}
+console.log(`${cpus().length} x ${cpus()[0]?.model ?? 'unknown'}, Node ${process.version}`);
