@@ -16,6 +16,7 @@ declare global {
 
 export interface Way {
   readonly calls: number;
+  /** Of each its name, and its functions with their calls. */
   readonly files: readonly string[];
 }
 
@@ -27,7 +28,7 @@ export class CountedNodes {
   private readonly folder = mkdtempSync(join(tmpdir(), 'dcache-path-'));
   private readonly timers = { setTimeout, setInterval };
   private nodes: readonly StartNode.StartedNode[] = [];
-  private counts = new Uint32Array(this.build.files.length);
+  private counts = new Uint32Array(this.build.functions.length);
   private isTimers = false;
 
   async start(options: NodeOptions): Promise<void> {
@@ -60,8 +61,12 @@ export class CountedNodes {
     this.counts.fill(0);
     await work();
     const often = [...this.counts.entries()].filter(([, count]) => count >= requests / 2);
-    const files = new Set(often.map(([number]) => this.build.files[number] ?? ''));
-    return { calls: often.reduce((sum, [, count]) => sum + count, 0) / requests, files: [...files].sort() };
+    const files = new Map<string, string>();
+    for (const [number, count] of often) {
+      const { file = '', name = '' } = this.build.functions[number] ?? {};
+      files.set(file, `${files.get(file) ?? `${file}:`} ${name} ${Math.round(count / requests)}`);
+    }
+    return { calls: often.reduce((sum, [, count]) => sum + count, 0) / requests, files: [...files.values()].sort() };
   }
 
   async stop(): Promise<void> {

@@ -9,10 +9,15 @@ const FOLDER = join(ROOT, 'node_modules/.cache/request-path');
 /** No node has them; tables of numbers and generated code are no stops on a way. */
 const LEFT_OUT = /^(cli|bench|client|page)\/|\/generated\/|\/worker\.js$/;
 
+interface MarkedFunction {
+  readonly file: string;
+  readonly name: string;
+}
+
 export interface MarkedBuild {
   readonly folder: string;
-  /** The file of each function, by the number that it says. */
-  readonly files: readonly string[];
+  /** By the number that each says. */
+  readonly functions: readonly MarkedFunction[];
 }
 
 export function markBuild(): MarkedBuild {
@@ -20,7 +25,7 @@ export function markBuild(): MarkedBuild {
   cpSync(join(ROOT, 'dist'), join(FOLDER, 'dist'), { recursive: true });
   cpSync(join(ROOT, 'proto'), join(FOLDER, 'proto'), { recursive: true });
   cpSync(join(ROOT, 'package.json'), join(FOLDER, 'package.json'));
-  const files: string[] = [];
+  const functions: MarkedFunction[] = [];
   const dist = join(FOLDER, 'dist');
   for (const path of readdirSync(dist, { recursive: true, encoding: 'utf8' })) {
     const name = path.split(sep).join('/');
@@ -28,20 +33,21 @@ export function markBuild(): MarkedBuild {
     const text = readFileSync(join(dist, path), 'utf8');
     writeFileSync(
       join(dist, path),
-      marked(text, () => files.push(name) - 1),
+      marked(text, (called) => functions.push({ file: name, name: called }) - 1),
     );
   }
-  return { folder: FOLDER, files };
+  return { folder: FOLDER, functions };
 }
 
 /** @param number a new one for each function */
-export function marked(text: string, number: () => number): string {
+export function marked(text: string, number: (name: string) => number): string {
   const source = ts.createSourceFile('module.js', text, ts.ScriptTarget.ES2023, true, ts.ScriptKind.JS);
   const insertions: { readonly at: number; readonly text: string }[] = [];
   const visit = (node: ts.Node): void => {
     const body = ts.isFunctionLike(node) && 'body' in node ? (node.body as ts.Node | undefined) : undefined;
     if (body !== undefined) {
-      const says = `globalThis.onEntered?.(${number()})`;
+      const name = ts.getNameOfDeclaration(node as ts.Declaration)?.getText(source) ?? '=>';
+      const says = `globalThis.onEntered?.(${number(name)})`;
       if (ts.isBlock(body)) insertions.push({ at: body.getStart(source) + 1, text: `${says};` });
       else {
         insertions.push({ at: body.getStart(source), text: `(${says}, ` }, { at: body.end, text: ')' });

@@ -1,6 +1,6 @@
 /**
  * How many functions and files one request enters, at all nodes together. A ruler: each detour makes the way longer, and none of them shows in a benchmark.
- * Whoever shortens the way lowers the bounds.
+ * Whoever shortens the way lowers the bounds; SHOW_WAY=1 prints it.
  */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import type { NodeOptions } from '../../src/node/node-options.js';
@@ -103,8 +103,10 @@ describe.each([
       const own = words.map((word) => (word === 'KEY' ? ownKey : word));
       await record(own, atOnce, atOnce);
       const { calls, files } = await record(own, atOnce, REQUESTS);
-      expect(calls).toBeLessThanOrEqual(most.calls);
-      expect(files.length).toBeLessThanOrEqual(most.files);
+      const way = `${Math.round(calls)} calls in ${files.length} files\n${files.join('\n')}`;
+      if (process.env.SHOW_WAY === '1') console.log(way);
+      expect(calls, way).toBeLessThanOrEqual(most.calls);
+      expect(files.length, way).toBeLessThanOrEqual(most.files);
     });
   },
 );
