@@ -15,7 +15,7 @@ export class ByteReader {
   /** Borrows `bytes` for as long as it, or anything it returned, is used. */
   constructor(bytes: Uint8Array) {
     // A Buffer would hand out Buffers, whose slice() does not copy.
-    this.bytes = new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.length);
+    this.bytes = bytes.constructor === Uint8Array ? bytes : new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.length);
   }
 
   get remaining(): number {
@@ -38,7 +38,9 @@ export class ByteReader {
     let value = 0;
     let scale = 1;
     for (let i = 0; i < 8; i++) {
-      const byte = this.uint8();
+      const byte = this.bytes[this.position];
+      if (byte === undefined) throw new MalformedBytes(`ends at byte ${this.position}`);
+      this.position++;
       value += (byte & 0x7f) * scale;
       if (byte < 0x80) {
         if (value > Number.MAX_SAFE_INTEGER) break;
@@ -52,7 +54,7 @@ export class ByteReader {
   /** Signed. */
   int32(): number {
     const { bytes, position } = this;
-    if (this.remaining < 4) throw this.tooShort(4);
+    if (position + 4 > bytes.length) throw this.tooShort(4);
     this.position += 4;
     // Not through `raw`: a view costs more than all of this, and entries are full of tags and locations.
     const low = (bytes[position] ?? 0) | ((bytes[position + 1] ?? 0) << 8);
@@ -71,8 +73,9 @@ export class ByteReader {
 
   /** Skips the zeros that ByteWriter.align wrote. */
   align(unitBytes: number): void {
-    const padding = this.raw((unitBytes - (this.position % unitBytes)) % unitBytes);
-    if (padding.some((byte) => byte !== 0)) throw new MalformedBytes(`padding is not zero at byte ${this.position}`);
+    for (; this.position % unitBytes !== 0; this.position++) {
+      if (this.bytes[this.position] !== 0) throw new MalformedBytes(`padding is not zero at byte ${this.position}`);
+    }
   }
 
   /** A view into the bytes read from. */

@@ -1,3 +1,5 @@
+const NO_ROOM = new Uint8Array(0);
+
 /**
  * Appends integers and byte strings to a buffer that grows by doubling. For the formats of our own that have to be
  * fast (log entries, Raft messages); everything that a client sees is protobuf.
@@ -18,27 +20,28 @@ export class ByteWriter {
   }
 
   uint8(value: number): this {
-    this.reserve(1);
+    if (this.used + 1 > this.bytes.length) this.grow(1);
     this.bytes[this.used++] = value;
     return this;
   }
 
   /** A non-negative safe integer, in 1 to 8 bytes. */
   varint(value: number): this {
-    if (!(Number.isSafeInteger(value) && value >= 0)) throw new RangeError(`not a non-negative integer: ${value}`);
-    this.reserve(8);
+    if (this.used + 8 > this.bytes.length) this.grow(8);
+    const { bytes } = this;
     let rest = value;
-    while (rest >= 0x80) {
-      this.bytes[this.used++] = (rest % 0x80) | 0x80;
-      rest = Math.floor(rest / 0x80);
+    if ((rest & 0x7fffffff) !== rest) {
+      if (!(Number.isSafeInteger(value) && value >= 0)) throw new RangeError(`not a non-negative integer: ${value}`);
+      for (; rest > 0x7fffffff; rest = Math.floor(rest / 0x80)) bytes[this.used++] = rest | 0x80;
     }
-    this.bytes[this.used++] = rest;
+    for (; rest >= 0x80; rest >>= 7) bytes[this.used++] = rest | 0x80;
+    bytes[this.used++] = rest;
     return this;
   }
 
   /** The lowest 32 bits, 4 bytes, little-endian. */
   int32(value: number): this {
-    this.reserve(4);
+    if (this.used + 4 > this.bytes.length) this.grow(4);
     this.bytes[this.used++] = value;
     this.bytes[this.used++] = value >>> 8;
     this.bytes[this.used++] = value >>> 16;
@@ -48,16 +51,16 @@ export class ByteWriter {
 
   /** A signed 64-bit integer, 8 bytes, little-endian. */
   int64(value: bigint): this {
-    this.reserve(8);
-    new DataView(this.bytes.buffer).setBigInt64(this.used, value, true);
+    if (this.used + 8 > this.bytes.length) this.grow(8);
+    new DataView(this.bytes.buffer, this.bytes.byteOffset).setBigInt64(this.used, value, true);
     this.used += 8;
     return this;
   }
 
   /** 8 bytes, little-endian. For what may be above the safe integers, infinite or negative. */
   float64(value: number): this {
-    this.reserve(8);
-    new DataView(this.bytes.buffer).setFloat64(this.used, value, true);
+    if (this.used + 8 > this.bytes.length) this.grow(8);
+    new DataView(this.bytes.buffer, this.bytes.byteOffset).setFloat64(this.used, value, true);
     this.used += 8;
     return this;
   }
@@ -65,9 +68,8 @@ export class ByteWriter {
   /** Zeros up to the next multiple of `unitBytes`, counted from the first byte that was written. */
   align(unitBytes: number): this {
     const padding = (unitBytes - (this.used % unitBytes)) % unitBytes;
-    this.reserve(padding);
-    this.bytes.fill(0, this.used, this.used + padding);
-    this.used += padding;
+    if (this.used + padding > this.bytes.length) this.grow(padding);
+    for (let i = 0; i < padding; i++) this.bytes[this.used++] = 0;
     return this;
   }
 
@@ -79,7 +81,7 @@ export class ByteWriter {
 
   /** The bytes alone, copied. */
   raw(value: Uint8Array): this {
-    this.reserve(value.length);
+    if (this.used + value.length > this.bytes.length) this.grow(value.length);
     this.bytes.set(value, this.used);
     this.used += value.length;
     return this;
@@ -87,8 +89,8 @@ export class ByteWriter {
 
   /** What has been written, in a buffer of exactly that size which the caller owns. The writer is empty afterwards. */
   finish(): Uint8Array<ArrayBuffer> {
-    const exact = this.used === this.bytes.length ? this.bytes : this.bytes.slice(0, this.used);
-    this.bytes = new Uint8Array(16);
+    const exact = this.used > 0 && this.used === this.bytes.length ? this.bytes : this.bytes.slice(0, this.used);
+    this.bytes = NO_ROOM;
     this.used = 0;
     return exact;
   }
@@ -109,15 +111,13 @@ export class ByteWriter {
    */
   finishView(): Uint8Array<ArrayBuffer> {
     const written = this.bytes.subarray(0, this.used);
-    this.bytes = new Uint8Array(16);
+    this.bytes = NO_ROOM;
     this.used = 0;
     return written;
   }
 
-  private reserve(count: number): void {
-    const needed = this.used + count;
-    if (needed <= this.bytes.length) return;
-    const grown = new Uint8Array(Math.max(needed, this.bytes.length * 2));
+  private grow(count: number): void {
+    const grown = new Uint8Array(Math.max(16, this.used + count, this.bytes.length * 2));
     grown.set(this.bytes.subarray(0, this.used));
     this.bytes = grown;
   }

@@ -99,18 +99,18 @@ const LONGEST_PIECE_BYTES = SLAB_BYTES / 8;
  * A piece keeps all of its slab alive: for what is made and dropped in about the same order.
  */
 export class ByteSlab {
-  private slab = new Uint8Array(0);
-  private used = 0;
+  private slab = new ArrayBuffer(0);
+  private left = 0;
 
   /** `length` zeroed bytes, which are the caller's. */
   take(length: number): Uint8Array<ArrayBuffer> {
     if (length > LONGEST_PIECE_BYTES) return new Uint8Array(length);
-    if (this.used + length > this.slab.length) {
-      this.slab = new Uint8Array(SLAB_BYTES);
-      this.used = 0;
+    if (length >= this.left) {
+      this.slab = new ArrayBuffer(SLAB_BYTES);
+      this.left = SLAB_BYTES;
     }
-    const from = this.used;
-    this.used += length;
-    return this.slab.subarray(from, this.used);
+    const from = SLAB_BYTES - this.left;
+    this.left -= length;
+    return new Uint8Array(this.slab, from, length);
   }
 }

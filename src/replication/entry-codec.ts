@@ -72,8 +72,8 @@ const REASONS: readonly RemoveReason[] = ['delete', 'expire', 'evict'];
 
 /** The header that an entry would have now. */
 export function headerOf(store: SegmentStore): EntryHeader {
-  const { clockMs: timeMs, ...counters } = store.counters;
-  return { timeMs, ...counters };
+  const { clockMs, keys, expiringBytes, largeValues, liveFrom, marked } = store.counters;
+  return { timeMs: clockMs, keys, expiringBytes, largeValues, liveFrom, marked };
 }
 
 export function encodeHeader(header: EntryHeader): Uint8Array {

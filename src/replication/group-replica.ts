@@ -97,20 +97,20 @@ export class GroupReplica {
   letGo(epoch: number): void {
     if (epoch !== this.group.epoch) return;
     this.letGoEpoch = epoch;
-    for (const primary of this.roles.primaries()) primary.letGo(epoch);
+    for (const primary of this.roles.primaries) primary.letGo(epoch);
     this.emit({ type: 'roles-changed' });
   }
 
   /** A connection to `peer` stands: what was sent over an earlier one may be lost. */
   onConnected(peer: GroupMember): void {
     this.roles.sums.begin();
-    for (const primary of this.roles.primaries()) primary.onConnected(peer);
+    for (const primary of this.roles.primaries) primary.onConnected(peer);
     this.roles.sums.end();
   }
 
   onDisconnected(peer: GroupMember): void {
     this.roles.sums.begin();
-    for (const primary of this.roles.primaries()) primary.onDisconnected(peer);
+    for (const primary of this.roles.primaries) primary.onDisconnected(peer);
     this.roles.sums.end();
   }
 
@@ -168,8 +168,9 @@ export class GroupReplica {
 
   /** Sends what there is to send. To be called when a turn's messages and requests are done, and every few milliseconds. */
   flush(nowMs: number): void {
+    if (this.roles.primaries.length === 0) return;
     this.roles.sums.begin();
-    for (const primary of this.roles.primaries()) primary.flush(nowMs);
+    for (const primary of this.roles.primaries) primary.flush(nowMs);
     this.roles.sums.end();
   }
 
@@ -187,7 +188,7 @@ export class GroupReplica {
   /** This group's part of a DataReport. */
   report(nowMs: number): Pick<DataReport, 'letGo' | 'declarations' | 'brokenJoins' | 'unacknowledged' | 'lastIndexes'> {
     const { id: group, epoch } = this.group;
-    const primaries = [...this.roles.primaries()];
+    const { primaries } = this.roles;
     const broken = new Set(primaries.flatMap((primary) => primary.brokenJoins()));
     if (this.isBroken) broken.add(this.roles.joinIndex);
     const ages = new Map<GroupMember['nodeId'], number>();
@@ -207,7 +208,7 @@ export class GroupReplica {
 
   /** Learners of the partitions that this node leads. */
   transfers(): readonly LearnerProgress[] {
-    return [...this.roles.primaries()].flatMap((primary) => [...primary.transfers()]);
+    return this.roles.primaries.flatMap((primary) => [...primary.transfers()]);
   }
 
   /** This node has broken off learning because its memory cannot hold what is to come. */

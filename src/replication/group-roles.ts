@@ -64,6 +64,8 @@ export class GroupRoles {
   /** At a parity position. */
   readonly parity: ParityShards | undefined;
   readonly sums = new KeptSums(() => this.countMemory());
+  /** Among the holdings. */
+  primaries: readonly Primary[] = [];
   private readonly parts: GroupRolesParts;
   private group: Group;
   /** By data position. */
@@ -153,10 +155,6 @@ export class GroupRoles {
     return this.holdings[position];
   }
 
-  *primaries(): IterableIterator<Primary> {
-    for (const holding of this.holdings) if (holding?.role === 'primary') yield holding.primary;
-  }
-
   *receivers(): IterableIterator<Receiver> {
     for (const holding of this.holdings) if (holding?.role === 'receiver') yield holding.receiver;
   }
@@ -196,6 +194,7 @@ export class GroupRoles {
     if (joinIndex > 0 && joinIndex !== this.attempt) this.reusableShards?.begin();
     this.attempt = joinIndex;
     for (let position = 0; position < k; position++) this.takeRole(position);
+    this.primaries = this.holdings.flatMap((holding) => (holding?.role === 'primary' ? [holding.primary] : []));
     // What was listed has been taken in; the rest is of no use.
     if (this.isInSync) this.candidates.clear();
     this.parts.emit({ type: 'roles-changed' });

@@ -188,7 +188,7 @@ function writeAppend(writer: ByteWriter, message: Append): void {
 }
 
 function readAppend(reader: ByteReader): Append {
-  const name = readPartition(reader);
+  const { group, position } = readPartition(reader);
   const epoch = reader.varint();
   const joinIndex = reader.varint();
   const prevIndex = reader.varint();
@@ -200,11 +200,11 @@ function readAppend(reader: ByteReader): Append {
     return { index, epoch: entryEpoch, bytes: reader.lengthAndBytes() };
   });
   const askedBytes = reader.varint();
-  return { type: 'append', ...name, epoch, joinIndex, prevIndex, prevEpoch, commitIndex, entries, askedBytes };
+  return { type: 'append', group, position, epoch, joinIndex, prevIndex, prevEpoch, commitIndex, entries, askedBytes };
 }
 
 function readAppendReply(reader: ByteReader): AppendReply {
-  const name = readPartition(reader);
+  const { group, position } = readPartition(reader);
   const status = STATUSES[reader.uint8()];
   if (status === undefined) throw new MalformedBytes('reply to an Append with an unknown status');
   const epoch = reader.varint();
@@ -214,7 +214,7 @@ function readAppendReply(reader: ByteReader): AppendReply {
   const freeBytes = reader.varint();
   const pressure = PRESSURES[reader.uint8()];
   if (pressure === undefined) throw new MalformedBytes('reply to an Append with an unknown pressure');
-  return { type: 'append-reply', ...name, status, epoch, joinIndex, index, appliedIndex, freeBytes, pressure };
+  return { type: 'append-reply', group, position, status, epoch, joinIndex, index, appliedIndex, freeBytes, pressure };
 }
 
 type Parity = NonNullable<ShardReply['parity']>;

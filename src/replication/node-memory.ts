@@ -71,6 +71,7 @@ function shareOf({ maxBytes }: MemoryRules, shape: NodeShape): Share {
 export class NodeMemory {
   readonly pool: SlabPool;
   readonly rules: MemoryRules;
+  readonly isLimited: boolean;
   private shape: NodeShape;
   /** Follows from the cap and the places that the node holds. */
   private share: Share;
@@ -86,6 +87,7 @@ export class NodeMemory {
   constructor(pool: SlabPool, rules: MemoryRules, shape: NodeShape) {
     this.pool = pool;
     this.rules = rules;
+    this.isLimited = rules.maxBytes !== Infinity;
     this.shape = shape;
     this.share = shareOf(rules, shape);
   }
@@ -121,10 +123,6 @@ export class NodeMemory {
     const { mostPlaces: most } = this.share;
     if (!this.isLimited || this.rules.policy !== 'noeviction' || filled === 0) return most;
     return Math.min(most, filled + Math.floor((this.freeBytes * filled) / Math.max(1, this.heldBytes)));
-  }
-
-  get isLimited(): boolean {
-    return this.rules.maxBytes !== Infinity;
   }
 
   join(user: MemoryUser): void {

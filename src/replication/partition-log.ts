@@ -10,6 +10,8 @@ import type { LogEntry } from './messages.js';
 const MAX_DROPPED = 1024;
 
 export class PartitionLog {
+  /** base + entries.length - dropped. Only read by others. */
+  lastIndex: number;
   /** entries[dropped] has index `base + 1`; the places before are dropped. */
   private entries: (LogEntry | undefined)[] = [];
   /** Bytes of all entries ever appended, up to and with each of `entries`. */
@@ -28,7 +30,7 @@ export class PartitionLog {
    * @param costOf what an entry costs (entry-codec.ts), where memory is counted.
    */
   constructor(index = 0, epoch = 0, costOf?: (bytes: Uint8Array) => number) {
-    this.base = index;
+    this.base = this.lastIndex = index;
     this.baseEpoch = epoch;
     this.costOf = costOf;
   }
@@ -36,10 +38,6 @@ export class PartitionLog {
   /** Index of the first entry held; one above lastIndex if there is none. */
   get firstIndex(): number {
     return this.base + 1;
-  }
-
-  get lastIndex(): number {
-    return this.base + this.entries.length - this.dropped;
   }
 
   get lastEpoch(): number {
@@ -81,7 +79,7 @@ export class PartitionLog {
 
   /** Bytes of the entries behind `after` up to and with `index`, as far as they are held. */
   bytesBetween(after: number, index: number): number {
-    return Math.max(0, this.endOf(index) - this.endOf(after));
+    return index <= after ? 0 : this.endOf(index) - this.endOf(after);
   }
 
   /** Takes over entries that follow the last one. */
@@ -93,6 +91,7 @@ export class PartitionLog {
       const cost = this.costOf && this.costAt(this.lastIndex) + this.costOf(entry.bytes);
       this.entries.push(entry);
       this.ends.push(end);
+      this.lastIndex++;
       if (cost !== undefined) this.costs.push(cost);
     }
   }
@@ -102,6 +101,7 @@ export class PartitionLog {
     assert(index > this.base, 'only what is held is truncated');
     const first = Math.min(this.entries.length, this.dropped + index - this.base - 1);
     this.entries.length = this.ends.length = first;
+    this.lastIndex = this.base + first - this.dropped;
     if (this.costOf !== undefined) this.costs.length = first;
   }
 

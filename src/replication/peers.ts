@@ -297,7 +297,8 @@ export class AppendSender {
       to: peer.member.nodeId,
       message: {
         type: 'append',
-        ...this.name,
+        group: this.name.group,
+        position: this.name.position,
         epoch,
         joinIndex,
         prevIndex,

@@ -26,7 +26,7 @@ import type {
 import { decodeHeader } from './entry-codec.js';
 import type { ReusableSegments } from './reusable-segments.js';
 import type { ParityFolds } from './parity-shards.js';
-import type { NodeMemory } from './node-memory.js';
+import type { NodeMemory, Pressure } from './node-memory.js';
 import type { PartitionLog } from './partition-log.js';
 import { applierTo, applyThrough, type EntryApplier, type PartitionState, unappliedCost } from './partition-state.js';
 
@@ -290,15 +290,20 @@ export class Receiver {
     const { epoch, joinIndex, askedBytes } = append;
     const isGranted = status === 'matched' && current !== undefined;
     const freeBytes = isGranted ? this.grant.renew(current.log, index, askedBytes) : 0;
-    const { folds } = this.parts;
-    const coldestAt = current?.store.table.coldest?.usedAt ?? Infinity;
-    const pressure =
-      folds === undefined ? memory.pressure : memory.pressureFor(folds.heldBytes, folds.isInHighest, coldestAt);
+    const { group, position } = name;
+    const pressure = memory.isShort ? this.pressure : 'none';
     emit({
       type: 'send',
       to,
-      message: { type: 'append-reply', ...name, status, epoch, joinIndex, index, appliedIndex, freeBytes, pressure },
+      message: { type: 'append-reply', group, position, status, epoch, joinIndex, index, appliedIndex, freeBytes, pressure },
     });
+  }
+
+  /** Of this node's memory, as the primary is to hear of it. */
+  private get pressure(): Pressure {
+    const { folds, memory } = this.parts;
+    const coldestAt = this.current?.store.table.coldest?.usedAt ?? Infinity;
+    return folds === undefined ? memory.pressure : memory.pressureFor(folds.heldBytes, folds.isInHighest, coldestAt);
   }
 }
 
@@ -315,6 +320,7 @@ function isMatched({ log, appliedIndex }: PartitionState, { prevIndex, prevEpoch
 
 /** Takes what is new, and drops an uncommitted suffix that differs. */
 function takeEntries(log: PartitionLog, { entries }: Append, appliedIndex: number): void {
+  if (entries[0]?.index === log.lastIndex + 1) return log.append(entries);
   for (const [i, entry] of entries.entries()) {
     if (entry.index <= appliedIndex) continue;
     if (entry.index <= log.lastIndex) {

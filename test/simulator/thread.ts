@@ -125,6 +125,10 @@ export class SimThread implements Scheduler {
     this.time.after(TURN_MS, () => this.post(task));
   }
 
+  whenGathered(task: () => void): void {
+    this.nextTurn(task);
+  }
+
   after(delayMs: number, task: () => void): () => void {
     let cancelled = false;
     // A timer never fires in the turn that sets it. What is left of a wait may be so little that time would stand still.

@@ -22,6 +22,10 @@ export class VirtualScheduler implements Scheduler {
     this.otherTurns.push(task);
   }
 
+  whenGathered(task: () => void): void {
+    this.nextTurn(task);
+  }
+
   after(delayMs: number, task: () => void): () => void {
     const timer = { atMs: this.now + delayMs, task };
     this.timers.push(timer);

@@ -275,7 +275,7 @@ export class LocalGroups {
     if (group === undefined || group.isDue) return;
     group.isDue = true;
     if (this.due.push(group) > 1) return;
-    this.parts.scheduler.nextTurn(() => {
+    this.parts.scheduler.whenGathered(() => {
       const { due } = this;
       this.due = [];
       for (const one of due) one.isDue = false;

@@ -10,6 +10,7 @@
  */
 import type { OnReadOpts, Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
+import { gathering } from '../../actors/runtime/gathering.js';
 import { type Scheduler, untilNext } from '../../actors/runtime/scheduler.js';
 import {
   checkPayload,
@@ -96,7 +97,7 @@ export class Connection {
     if (typeof socket === 'function') this.socket = socket(this.reading());
     else {
       this.socket = socket;
-      socket.on('data', (piece) => this.onRead(() => this.reader.take(piece)));
+      socket.on('data', (piece) => gathering.read(this.onRead, piece));
     }
     this.socket.setNoDelay(true);
     this.socket.on('drain', () => {
@@ -142,6 +143,9 @@ export class Connection {
    */
   send(bytes: Uint8Array, onLeft?: () => void): void {
     if (!this.open) return;
+    if (this.waiting.length === 0 && this.socket.writableLength < SOCKET_SHARE_BYTES) {
+      return void this.socket.write(bytes, onLeft);
+    }
     this.waiting.push({ bytes, onLeft });
     this.waitingBytes += bytes.length;
     this.feed();
@@ -203,7 +207,7 @@ export class Connection {
       },
       callback: (count) => {
         const isEmpty = count < room;
-        this.onRead(() => reader.onRead(count));
+        gathering.read(this.onRead, count);
         this.readBytes = isEmpty ? 0 : this.readBytes + count;
         if (this.readBytes < TURN_BYTES) return true;
         this.readBytes = 0;
@@ -213,11 +217,13 @@ export class Connection {
     };
   }
 
-  private onRead(takeFrames: () => readonly Frame[]): void {
+  /** @param read the bytes, or how many have come to the reader's own memory */
+  private readonly onRead = (read: Uint8Array | number): void => {
     if (!this.open) return;
     this.lifeSigns++;
     try {
-      const frames = takeFrames().filter(({ type }) => !this.answered(type));
+      const all = typeof read === 'number' ? this.reader.onRead(read) : this.reader.take(read);
+      const frames = all.filter(({ type }) => !this.answered(type));
       if (frames.length > 0 && this.listener.onFrames(frames)) this.reader.reuse();
     } catch (error) {
       if (!(error instanceof LinkFault)) throw error;
@@ -268,6 +274,8 @@ const LARGEST_REUSED_BYTES = 1024 * 1024;
 const REUSED_UNIT_BYTES = 8 * 1024;
 /** Memory that is given away may be larger than what it holds by this part. */
 const MAX_WASTE = 1 / 4;
+/** So few are copied in less time than a view of them is made. */
+const BYTEWISE_BYTES = 256;
 const NOTHING = new Uint8Array(0);
 
 /**
@@ -317,30 +325,31 @@ export class FrameReader {
    * @throws LinkFault as `take`
    */
   onRead(count: number): Frame[] {
-    if (this.target === this.inbox) return this.take(this.inbox.subarray(0, count));
+    if (this.target === this.inbox) return this.take(this.inbox, count);
     this.used += count;
     return this.take(NOTHING);
   }
 
   /**
-   * The frames that `piece` completes; it is only read.
+   * The frames that `piece[0..end)` completes; it is only read.
    * @throws LinkFault, after which the reader is of no use
    */
-  take(piece: Uint8Array): Frame[] {
+  take(piece: Uint8Array, end = piece.length): Frame[] {
     const frames: Frame[] = [];
     this.lent = undefined;
     this.slabKept = this.slabUsed - this.begunInSlab;
     let at = 0;
     for (;;) {
       if (this.header === undefined) {
-        at += this.fill(this.headerBytes, piece, at);
+        if (at === end) return frames;
+        at += this.fill(this.headerBytes, piece, at, end);
         if (this.used < FRAME_HEADER_BYTES) return frames;
         this.header = readHeader(this.headerBytes, this.maxPayloadBytes);
         this.used = 0;
       }
       const { header } = this;
       const payload = (this.payload ??= this.memoryFor(header.payloadBytes));
-      at += this.fill(payload, piece, at);
+      at += this.fill(payload, piece, at, end);
       if (this.used < payload.length) return frames;
       checkPayload(header, payload);
       frames.push({ type: header.type, payload });
@@ -362,7 +371,7 @@ export class FrameReader {
 
   /** Bytes of the slab that the frame which has begun has taken: the last ones. */
   private get begunInSlab(): number {
-    return this.payload?.buffer === this.slab.buffer ? this.payload.length : 0;
+    return this.payload !== undefined && this.payload.length <= SLAB_BYTES / 4 ? this.payload.length : 0;
   }
 
   /** @returns memory of exactly that size, at a multiple of 8; the receiver's until it is given back. */
@@ -379,7 +388,7 @@ export class FrameReader {
 
   private partOfSlab(bytes: number): Uint8Array {
     if (this.slabUsed + bytes > this.slab.length) {
-      this.slab = Buffer.allocUnsafeSlow(SLAB_BYTES);
+      this.slab = new Uint8Array(SLAB_BYTES);
       this.slabUsed = this.slabKept = 0;
     }
     this.slabUsed += bytes;
@@ -387,10 +396,11 @@ export class FrameReader {
   }
 
   /** Moves on in `target` by what `piece` has from `at` on; returns how far that is. */
-  private fill(target: Uint8Array, piece: Uint8Array, at: number): number {
-    const count = Math.min(target.length - this.used, piece.length - at);
-    if (count === 0) return 0;
-    target.set(piece.subarray(at, at + count), this.used);
+  private fill(target: Uint8Array, piece: Uint8Array, at: number, end: number): number {
+    const { used } = this;
+    const count = Math.min(target.length - used, end - at);
+    if (count > BYTEWISE_BYTES) target.set(piece.subarray(at, at + count), used);
+    else for (let i = 0; i < count; i++) target[used + i] = piece[at + i] ?? 0;
     this.used += count;
     return count;
   }

@@ -32,7 +32,7 @@ import {
 } from './greeting.js';
 import { InboundLink, type LinkParts, type LinkTimings, type OnForwarding } from './inbound-link.js';
 import { LinkRecord } from './link-record.js';
-import { FrameBuffers, framesOf, sized, type SizedMessage } from './message-frames.js';
+import { FrameBuffers, frameOf, framesOf, sized, type SizedMessage, SMALLEST_REUSED_BYTES } from './message-frames.js';
 
 export interface DataLinksOptions {
   /** host:port to listen on; loopback and any free port if left out. */
@@ -244,36 +244,41 @@ class OutboundLink {
     const { connectedTo } = this;
     if (connectedTo === undefined) return;
     const waiting = sized(message);
-    const backlogBytes = this.backlogBytes + waiting.sizeBytes;
+    const backlogBytes = this.outboxBytes + this.connection.backlogBytes + waiting.sizeBytes;
     if (backlogBytes > LIMITS.maxLinkBacklogBytes) {
       this.connection.fail(new LinkFault('backlog', `${backlogBytes} bytes were waiting for ${connectedTo.nodeId}`));
       return;
     }
     if (isBulk(message)) {
       this.flush();
-      this.transmit([waiting]);
+      this.transmit([waiting], waiting.sizeBytes);
       return;
     }
     this.outbox.push(waiting);
     this.outboxBytes += waiting.sizeBytes;
-    if (this.outbox.length === 1) this.parts.scheduler.soon(() => this.flush());
+    if (this.outbox.length === 1) this.parts.scheduler.whenGathered(this.flush);
   }
 
   close(): void {
     this.connection.close();
   }
 
-  private flush(): void {
-    const { outbox } = this;
+  private readonly flush = (): void => {
+    const { outbox, outboxBytes } = this;
     this.outbox = [];
     this.outboxBytes = 0;
-    if (outbox.length > 0) this.transmit(outbox);
-  }
+    if (outbox.length > 0) this.transmit(outbox, outboxBytes);
+  };
 
-  private transmit(messages: readonly SizedMessage[]): void {
+  private transmit(messages: readonly SizedMessage[], sizeBytes: number): void {
     if (this.connectedTo === undefined) return;
     const { buffers, record } = this.parts;
     record.sent.messages.add(messages.length);
+    if (sizeBytes < SMALLEST_REUSED_BYTES) {
+      const frame = frameOf(messages, sizeBytes, buffers);
+      record.sent.bytes.add(frame.length);
+      return this.connection.send(frame);
+    }
     for (const frame of framesOf(messages, buffers)) {
       record.sent.bytes.add(frame.length);
       this.connection.send(frame, () => buffers.giveBack(frame));

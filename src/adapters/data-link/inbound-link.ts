@@ -126,7 +126,7 @@ export class InboundLink {
   }
 
   private onFrames(connection: Connection, frames: readonly Frame[]): boolean {
-    const messages: DataMessage[] = [];
+    let messages: readonly DataMessage[] = [];
     const { handler, record } = this.parts;
     for (const { type, payload } of frames) {
       if (type === 'refusal') {
@@ -139,7 +139,7 @@ export class InboundLink {
         if (!connection.isOpen) return true;
       } else if (type === 'messages' && this.greeted !== undefined) {
         record.received.bytes.add(payload.length);
-        messages.push(...messagesIn(payload));
+        messages = messages.length === 0 ? messagesIn(payload) : messages.concat(messagesIn(payload));
       } else throw new LinkFault('malformed', `a frame of type ${type} where none is expected`);
     }
     if (this.greeted === undefined || messages.length === 0) return true;

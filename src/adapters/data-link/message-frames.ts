@@ -2,6 +2,7 @@
 import { assert } from '../../base/assert.js';
 import { ByteReader, MalformedBytes } from '../../base/byte-reader.js';
 import { ByteWriter } from '../../base/byte-writer.js';
+import { ByteSlab } from '../../base/bytes.js';
 import { LIMITS } from '../../base/limits.js';
 import { dataMessageBytes, readDataMessage, writeDataMessage } from '../../replication/message-codec.js';
 import type { DataMessage } from '../../replication/messages.js';
@@ -48,7 +49,8 @@ export function* framesOf(
   }
 }
 
-function frameOf(messages: readonly SizedMessage[], sizeBytes: number, buffers: FrameBuffers): Uint8Array<ArrayBuffer> {
+/** @param sizeBytes of all messages, at most maxDataFrameBytes unless there is one */
+export function frameOf(messages: readonly SizedMessage[], sizeBytes: number, buffers: FrameBuffers): Uint8Array<ArrayBuffer> {
   const writer = new ByteWriter(buffers.take(FRAME_HEADER_BYTES + FRAMING_BYTES + sizeBytes));
   writer.raw(HEADER_ROOM).varint(messages.length);
   for (const { message } of messages) writeDataMessage(writer, message);
@@ -73,7 +75,7 @@ export function messagesIn(payload: Uint8Array): DataMessage[] {
 }
 
 /** Smaller frames are many, and cheap. */
-const SMALLEST_BYTES = 64 * 1024;
+export const SMALLEST_REUSED_BYTES = 64 * 1024;
 const LARGEST_BYTES = 1024 * 1024;
 /** What a frame has beside the bytes of a segment, whose lengths are often powers of two: its bits, and headers. */
 const BESIDE_BYTES = 8 * 1024;
@@ -89,6 +91,7 @@ export class FrameBuffers {
   /** By size: a power of two, and room for what is beside. */
   private readonly idle = new Map<number, Uint8Array<ArrayBuffer>[]>();
   private idleBytesTotal = 0;
+  private readonly slab = new ByteSlab();
 
   get idleBytes(): number {
     return this.idleBytesTotal;
@@ -96,8 +99,9 @@ export class FrameBuffers {
 
   /** At least `sizeBytes`, of any content if they are many. The caller's until it is given back, which need not be. */
   take(sizeBytes: number): Uint8Array<ArrayBuffer> {
-    if (sizeBytes < SMALLEST_BYTES || sizeBytes > LARGEST_BYTES) return new Uint8Array(sizeBytes);
-    let size = SMALLEST_BYTES;
+    if (sizeBytes < SMALLEST_REUSED_BYTES) return this.slab.take(sizeBytes);
+    if (sizeBytes > LARGEST_BYTES) return new Uint8Array(sizeBytes);
+    let size = SMALLEST_REUSED_BYTES;
     while (size + BESIDE_BYTES < sizeBytes) size *= 2;
     size += BESIDE_BYTES;
     const buffer = this.idle.get(size)?.pop();
@@ -110,7 +114,7 @@ export class FrameBuffers {
   giveBack({ buffer }: Uint8Array<ArrayBuffer>): void {
     const size = buffer.byteLength;
     const power = size - BESIDE_BYTES;
-    const isOfThese = power >= SMALLEST_BYTES && power <= LARGEST_BYTES && (power & (power - 1)) === 0;
+    const isOfThese = power >= SMALLEST_REUSED_BYTES && power <= LARGEST_BYTES && (power & (power - 1)) === 0;
     if (!isOfThese || this.idleBytesTotal + size > MAX_IDLE_BYTES) return;
     const idle = this.idle.get(size) ?? [];
     idle.push(new Uint8Array(buffer));

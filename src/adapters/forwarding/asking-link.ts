@@ -230,7 +230,7 @@ export class AskingLink implements ConnectionListener {
   private flushLater(): void {
     if (this.flushScheduled) return;
     this.flushScheduled = true;
-    this.parts.scheduler.nextTurn(this.flush);
+    this.parts.scheduler.whenGathered(this.flush);
   }
 
   private readonly flush = (): void => {

@@ -174,7 +174,7 @@ class AnsweringLink implements ConnectionListener {
     if (this.answers.isFull) this.flush();
     else if (!this.flushScheduled) {
       this.flushScheduled = true;
-      this.scheduler.nextTurn(() => {
+      this.scheduler.whenGathered(() => {
         this.flushScheduled = false;
         this.flush();
       });

@@ -5,6 +5,7 @@
  * is not read further. A large value is read when the node has memory for it.
  */
 import type { Socket } from 'node:net';
+import { gathering } from '../../actors/runtime/gathering.js';
 import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import { errorFields, type Logger } from '../../base/log.js';
@@ -106,7 +107,8 @@ export class RedisConnection implements Holder {
     client.onWait = (waits) => this.onWait(waits);
     client.cutOff = () => this.cutOff();
     socket.setNoDelay(true);
-    socket.on('data', (bytes) => this.onData(bytes));
+    const onData = this.onData.bind(this);
+    socket.on('data', (bytes) => gathering.read(onData, bytes));
     socket.on('drain', () => this.advance());
     socket.on('end', () => {
       this.inputEnded = true;

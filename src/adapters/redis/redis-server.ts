@@ -141,7 +141,7 @@ export class RedisServer {
 
   private flushLater(connection: RedisConnection): void {
     if (this.dueForFlush.push(connection) > 1) return;
-    setImmediate(() => {
+    eventLoopScheduler.whenGathered(() => {
       const due = this.dueForFlush;
       this.dueForFlush = [];
       for (const one of due) one.flushAndGoOn();
