@@ -28,6 +28,7 @@ import type { NodeStatus } from '../raft/status.js';
 import type { ConfState, Entry, Snapshot } from '../raft/types.js';
 import type { Scheduler } from './runtime/scheduler.js';
 import { CommitNews } from './control/commit-news.js';
+import { SpareFollowers } from './control/spare-followers.js';
 
 /** What it tells, in the order in which it happens. */
 export interface RaftEvents {
@@ -58,6 +59,8 @@ export class RaftStateMachine {
   private readonly listener: RaftEvents;
   /** Undefined: followers are told of a commit at once. */
   private readonly news: CommitNews | undefined;
+  /** Undefined: all followers are sent everything at once. */
+  private readonly spares: SpareFollowers | undefined;
   /** Applications under way, oldest first, and the index that ends each. */
   private readonly applying: { readonly lastIndex: number; readonly responses: readonly StorageApplyResponse[] }[] = [];
   private pumpScheduled = false;
@@ -71,7 +74,7 @@ export class RaftStateMachine {
       log: RaftLog;
       scheduler: Scheduler;
       logger: Logger;
-      /** Followers may hear a little later what is committed, if that saves messages. */
+      /** Followers may hear a little later what nobody waits for, if that saves messages. */
       holdsCommitNews: boolean;
       listener: RaftEvents;
     },
@@ -82,7 +85,11 @@ export class RaftStateMachine {
     this.logger = parts.logger;
     this.listener = parts.listener;
     const send = (messages: readonly PeerMessage[]): void => this.listener.send(messages);
-    this.news = parts.holdsCommitNews ? new CommitNews(parts.scheduler, send) : undefined;
+    if (parts.holdsCommitNews) {
+      const spares = new SpareFollowers({ scheduler: parts.scheduler, quorum: () => this.raw.quorum, send });
+      this.spares = spares;
+      this.news = new CommitNews(parts.scheduler, (news) => send(spares.take(news)));
+    }
     this.raw = new RawNode({ ...config, storage: parts.log, asyncStorageWrites: true });
   }
 
@@ -139,7 +146,10 @@ export class RaftStateMachine {
   step(messages: readonly PeerMessage[]): void {
     for (const message of messages) {
       const refusal = this.raw.step(message);
-      if (refusal === undefined) continue;
+      if (refusal === undefined) {
+        this.spares?.onHeard(message);
+        continue;
+      }
       this.logger.debug({ from: message.from, type: message.type, refusal }, 'message refused');
       const loss = lossShownBy(message, refusal);
       if (loss !== undefined)
@@ -160,6 +170,7 @@ export class RaftStateMachine {
   stop(): void {
     this.stopped = true;
     this.news?.stop();
+    this.spares?.stop();
   }
 
   /** What follows from a message is carried out at the end of this turn. */
@@ -169,13 +180,14 @@ export class RaftStateMachine {
   }
 
   private send(messages: readonly PeerMessage[]): void {
-    this.listener.send(this.news?.take(messages) ?? messages);
+    const due = this.news?.take(messages) ?? messages;
+    if (due.length > 0) this.listener.send(this.spares?.take(due) ?? due);
   }
 
   private schedulePump(): void {
     if (this.pumpScheduled || this.stopped) return;
     this.pumpScheduled = true;
-    this.scheduler.nextTurn(() => {
+    this.scheduler.whenGathered(() => {
       this.pumpScheduled = false;
       if (!this.stopped) this.pump();
     });
@@ -189,19 +201,19 @@ export class RaftStateMachine {
       for (const state of ready.readStates) this.listener.onReadState(state);
       const write = ready.storageAppend;
       const replicates = write !== undefined && write.entries.length > 0 && ready.messages.length > 0;
-      if (replicates) this.appendLater(write);
-      else if (write !== undefined && !this.append(write)) return;
+      if (write !== undefined && !replicates && !this.append(write)) return;
       if (ready.storageApply !== undefined && !this.apply(ready.storageApply)) return;
+      if (replicates) this.appendLater(write);
     }
   }
 
   /**
-   * The disk holds this thread up, and what was sent in this turn with it. Writing in the next turn lets entries reach the peers
+   * The disk holds this thread up, and what was sent in this turn with it. Writing behind all of that lets entries reach the peers
    * first, so that all disks work at the same time: a leader's write costs one flush then instead of two.
    */
   private appendLater(write: StorageAppend): void {
     this.appending = true;
-    this.scheduler.nextTurn(() => {
+    this.scheduler.whenGathered(() => {
       this.appending = false;
       if (!this.stopped && this.append(write)) this.pump();
     });

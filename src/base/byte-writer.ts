@@ -1,3 +1,5 @@
+import { copyInto } from './bytes.js';
+
 const NO_ROOM = new Uint8Array(0);
 
 /**
@@ -73,6 +75,13 @@ export class ByteWriter {
     return this;
   }
 
+  /** Leaves room, of any content, for what is filled in later. */
+  skip(count: number): this {
+    if (this.used + count > this.bytes.length) this.grow(count);
+    this.used += count;
+    return this;
+  }
+
   /** Length, then the bytes, copied. */
   lengthAndBytes(value: Uint8Array): this {
     this.varint(value.length);
@@ -98,6 +107,13 @@ export class ByteWriter {
   /** What has been written so far, borrowed until the next call. */
   written(): Uint8Array {
     return this.bytes.subarray(0, this.used);
+  }
+
+  /** Copies what has been written to `target`, which it returns, and starts anew in the memory that it has. */
+  moveTo(target: Uint8Array, at: number): Uint8Array {
+    copyInto(target, at, this.bytes, 0, this.used);
+    this.used = 0;
+    return target;
   }
 
   /** Starts anew in the memory that it has. */

@@ -13,6 +13,15 @@ export function copyBytes(bytes: Uint8Array): Uint8Array<ArrayBuffer> {
   return new Uint8Array(bytes);
 }
 
+/** So few are copied in less time than a view of them is made. */
+const BYTEWISE_BYTES = 256;
+
+/** `count` bytes of `source`, which is other memory than `target`. */
+export function copyInto(target: Uint8Array, at: number, source: Uint8Array, from: number, count: number): void {
+  if (count > BYTEWISE_BYTES) target.set(source.subarray(from, from + count), at);
+  else for (let i = 0; i < count; i++) target[at + i] = source[from + i] ?? 0;
+}
+
 export function concatBytes(parts: readonly Uint8Array[]): Uint8Array {
   let length = 0;
   for (const part of parts) length += part.length;

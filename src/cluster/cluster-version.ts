@@ -43,6 +43,8 @@ export interface ClusterVersion {
 export const FIRST_CLUSTER_VERSION = 1;
 /** From here on every node reckons with as many places as it has, and says how many it has room for. */
 export const PLACES_CLUSTER_VERSION = 2;
+/** Nodes that know it take control links (adapters/grpc/control-link.ts), whatever version the cluster has. */
+export const CONTROL_LINKS_CLUSTER_VERSION = 5;
 /** From here on keys may hold hashes. */
 export const HASHES_CLUSTER_VERSION = 3;
 /** From here on the header of an entry may say which versions of values are over (replication/entry-codec.ts). */

@@ -71,8 +71,8 @@ export class EccPlane implements NodePlane {
       logger: logger.child('data'),
       metrics,
       openCoding: (k, m) => this.openCoding(k, m),
-      submit: (requests, onTaken) => void control()?.submit(requests).then(onTaken, onFailure),
-      report: (report) => void control()?.report(report).catch(onFailure),
+      submit: parts.submit,
+      report: parts.report,
       onSnapshotWritten: (written) => void control()?.snapshotWritten(written).catch(onFailure),
       onFailure,
     });

@@ -1,10 +1,12 @@
 /** The main thread's side of a node by its mode: its store, with what that is made from and has open. */
 import type { ControlActor } from '../actors/control/control-actor.js';
+import type { ControlRequests } from '../actors/control/control-options.js';
 import type { DataPlane } from '../actors/data/data-plane.js';
 import type { ActorRef } from '../actors/runtime/actor.js';
 import type { Security } from '../adapters/security/node-security.js';
 import type { Logger } from '../base/log.js';
 import type { Metrics } from '../base/metrics.js';
+import type { DataReport } from '../cluster/heartbeat.js';
 import type { Speaker } from '../cluster/speaker.js';
 import type { RpcServer } from '../actors/rpc-server.js';
 import type { ScriptEngine } from '../store/scripts.js';
@@ -37,6 +39,9 @@ export interface NodePlaneParts {
   readonly lease: SharedArrayBuffer;
   /** Undefined until the control thread is up. */
   readonly control: () => ActorRef<ControlActor> | undefined;
+  /** What the control actor is told all the time, and does not answer. Entries are handed over. */
+  readonly submit: (requests: ControlRequests, onTaken: () => void) => void;
+  readonly report: (report: DataReport) => void;
   /** The state cannot be what it should be, or the control side is gone: the node must not go on. */
   readonly onFailure: (error: unknown) => void;
 }

@@ -5,7 +5,7 @@
 import { randomInt } from 'node:crypto';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { ControlActor } from '../actors/control/control-actor.js';
-import { type ControlOptions, type ControlRequests, weighRequests } from '../actors/control/control-options.js';
+import { type ControlOptions, type ControlRequests, forAnotherThread, weighRequests } from '../actors/control/control-options.js';
 import type { ControlEvent } from '../actors/control/events.js';
 import { newLeaseMemory } from '../actors/control/lease-memory.js';
 import type { DataPlane, EccReport } from '../actors/data/data-plane.js';
@@ -137,6 +137,8 @@ export class Node {
       scripts: this.scripts.engine,
       watch,
       control: () => this.control?.ref,
+      submit: (requests, onTaken) => this.control?.tell('submit', forAnotherThread(requests), onTaken),
+      report: (report) => this.control?.tell('report', report),
       onFailure: (error) => this.fail(error),
     };
     this.plane = config.ecc === undefined ? new RaftPlane(parts) : new EccPlane(parts, config.ecc);

@@ -1,15 +1,13 @@
 /** The data plane of raft mode: router, store and snapshots put together. */
 import { Compression } from '../actors/compression/compression.js';
 import type { PackedTotals } from '../actors/compression/packed-writes.js';
-import type { ControlRequests } from '../actors/control/control-options.js';
 import type { ControlEvent } from '../actors/control/events.js';
 import type { DataPlane, DataStats } from '../actors/data/data-plane.js';
 import { DataSide } from '../actors/data/data-side.js';
 import { Router } from '../actors/data/router.js';
 import { StateMachine } from '../actors/data/state-machine.js';
-import { handOver } from '../actors/runtime/hand-over.js';
 import { eventLoopScheduler } from '../actors/runtime/scheduler.js';
-import { SessionForwarder } from '../adapters/grpc/session-forwarder.js';
+import { LinkForwarder } from '../adapters/forwarding/link-forwarder.js';
 import { SnapshotFolder, snapshotFolder } from '../adapters/snapshot-folder.js';
 import { DcacheError } from '../base/errors.js';
 import type { ClusterView } from '../cluster/view.js';
@@ -26,16 +24,17 @@ export class RaftPlane implements NodePlane, DataPlane {
   readonly ecc = undefined;
   private readonly router: Router;
   private readonly dataSide: DataSide;
-  private readonly forwarder: SessionForwarder;
+  private readonly forwarder: LinkForwarder;
   private readonly compression: Compression;
   private readonly kvStore: SegmentKvStore;
 
-  constructor({ config, logger, metrics, control, security, scripts, watch, onFailure }: NodePlaneParts) {
-    this.forwarder = new SessionForwarder(() => this.currentView?.clusterId ?? '', security.dialer);
-    const submit = (requests: ControlRequests, onTaken: () => void): void => {
-      const buffers = requests.proposals.map(({ data }) => data.buffer);
-      control()?.submit(handOver(requests, buffers)).then(onTaken, onFailure);
-    };
+  constructor({ config, logger, metrics, speaker, control, submit, security, scripts, watch, onFailure }: NodePlaneParts) {
+    this.forwarder = new LinkForwarder({
+      self: { clusterId: () => this.currentView?.clusterId ?? '', clientAddress: speaker.clientAddress },
+      logger: logger.child('forwarder'),
+      metrics,
+      dialer: security.dialer,
+    });
     const compression: Compression = new Compression({
       options: compressionOf(config.compression),
       scheduler: eventLoopScheduler,

@@ -47,13 +47,13 @@ export function extentAfter(extent: LogExtent, batch: LogBatch): LogExtent {
     assert(entry.term >= end.term && entry.term >= base.term, 'terms never go back along the log');
     end = { index: entry.index, term: entry.term };
   }
-  const hardState = { ...(batch.hardState ?? extent.hardState) };
-  hardState.commit = Math.max(hardState.commit, commit);
+  const told = batch.hardState ?? extent.hardState;
+  const hardState = { term: told.term, vote: told.vote, commit: Math.max(told.commit, commit) };
   const after = { base, last: end, hardState, snapshot };
   assert(hardState.term >= extent.hardState.term, 'the term never goes back');
   assert(!batch.hardState || batch.hardState.commit >= commit, 'the commit index never goes back');
   const broken = describeBrokenExtent(after);
-  assert(broken === undefined, `the log after a write ${broken}`);
+  if (broken !== undefined) assert(false, `the log after a write ${broken}`);
   return after;
 }
 
@@ -62,7 +62,9 @@ function checkSnapshot(
   batch: LogBatch,
 ): Pick<LogExtent, 'base' | 'last' | 'snapshot'> & { readonly commit: number } {
   const { snapshot } = batch;
-  if (snapshot === undefined) return { ...extent, commit: extent.hardState.commit };
+  if (snapshot === undefined) {
+ return { base: extent.base, last: extent.last, snapshot: extent.snapshot, commit: extent.hardState.commit };
+}
   const { index, term } = snapshot.metadata;
   assert(index > extent.hardState.commit, 'a received snapshot is ahead of the commit index');
   return { base: { index, term }, last: { index, term }, snapshot, commit: index };

@@ -35,18 +35,14 @@ const ENTRY_TYPES: readonly EntryType[] = ['normal', 'conf-change', 'conf-change
 /** Bytes that belong to the caller; the message's buffers are copied. */
 export function encodePeerMessage(message: PeerMessage): Uint8Array<ArrayBuffer> {
   const writer = new ByteWriter(message.type === 'append' ? 64 + appendBytes(message.entries) : 64);
-  writer.uint8(KINDS.indexOf(message.type)).varint(message.to).varint(message.from).varint(message.term);
-  encodeFields(writer, message);
+  writePeerMessage(writer, message);
   return writer.finishView();
 }
 
-/** Throws MalformedBytes. Byte strings in the message are views of `bytes`, which must not change any more. */
+/** Throws MalformedBytes. Entries and snapshots in the message are views of `bytes`, which must not change any more. */
 export function decodePeerMessage(bytes: Uint8Array): PeerMessage {
   const reader = new ByteReader(bytes);
-  const type = KINDS[reader.uint8()];
-  if (type === undefined) throw new MalformedBytes('Raft message of unknown kind');
-  const envelope = { to: reader.varint(), from: reader.varint(), term: reader.varint() };
-  const message = decodeFields(reader, type, envelope);
+  const message = readPeerMessage(reader);
   reader.end();
   return message;
 }
@@ -55,7 +51,9 @@ function appendBytes(entries: readonly Entry[]): number {
   return entries.reduce((sum, entry) => sum + entry.data.length + 24, 0);
 }
 
-function encodeFields(writer: ByteWriter, message: PeerMessage): void {
+/** A message says itself where it ends, so that several may follow one another. */
+export function writePeerMessage(writer: ByteWriter, message: PeerMessage): void {
+  writer.uint8(KINDS.indexOf(message.type)).varint(message.to).varint(message.from).varint(message.term);
   switch (message.type) {
     case 'append':
       writer.varint(message.prevIndex).varint(message.prevTerm).varint(message.commit).varint(message.entries.length);
@@ -108,51 +106,55 @@ function encodeFields(writer: ByteWriter, message: PeerMessage): void {
   }
 }
 
-type Envelope = Pick<PeerMessage, 'to' | 'from' | 'term'>;
-
-function decodeFields(reader: ByteReader, type: PeerMessage['type'], envelope: Envelope): PeerMessage {
+/** As `decodePeerMessage`, of the next one. */
+export function readPeerMessage(reader: ByteReader): PeerMessage {
+  const type = KINDS[reader.uint8()];
+  if (type === undefined) throw new MalformedBytes('Raft message of unknown kind');
+  const to = reader.varint();
+  const from = reader.varint();
+  const term = reader.varint();
   switch (type) {
     case 'append': {
       const prevIndex = reader.varint();
       const prevTerm = reader.varint();
       const commit = reader.varint();
-      return { type, ...envelope, prevIndex, prevTerm, commit, entries: list(reader, decodeEntry) };
+      return { type, to, from, term, prevIndex, prevTerm, commit, entries: list(reader, decodeEntry) };
     }
     case 'append-response': {
       const index = reader.varint();
       const rejected = flag(reader);
       const hintIndex = reader.varint();
-      return { type, ...envelope, index, rejected, hintIndex, hintTerm: reader.varint() };
+      return { type, to, from, term, index, rejected, hintIndex, hintTerm: reader.varint() };
     }
     case 'heartbeat': {
       const commit = reader.varint();
-      return { type, ...envelope, commit, readCounter: reader.varint() };
+      return { type, to, from, term, commit, readCounter: reader.varint() };
     }
     case 'heartbeat-response':
-      return { type, ...envelope, readCounter: reader.varint() };
+      return { type, to, from, term, readCounter: reader.varint() };
     case 'snapshot':
-      return { type, ...envelope, snapshot: decodeSnapshot(reader) };
+      return { type, to, from, term, snapshot: decodeSnapshot(reader) };
     case 'vote':
     case 'pre-vote': {
       const lastIndex = reader.varint();
       const lastTerm = reader.varint();
-      return { type, ...envelope, lastIndex, lastTerm, transfer: flag(reader) };
+      return { type, to, from, term, lastIndex, lastTerm, transfer: flag(reader) };
     }
     case 'vote-response':
     case 'pre-vote-response':
-      return { type, ...envelope, rejected: flag(reader) };
+      return { type, to, from, term, rejected: flag(reader) };
     case 'propose':
-      return { type, ...envelope, proposals: list(reader, decodeProposal) };
+      return { type, to, from, term, proposals: list(reader, decodeProposal) };
     case 'read-index':
-      return { type, ...envelope, context: reader.lengthAndBytes() };
+      return { type, to, from, term, context: reader.lengthAndBytes().slice() };
     case 'read-index-response': {
       const index = reader.varint();
-      return { type, ...envelope, index, context: reader.lengthAndBytes() };
+      return { type, to, from, term, index, context: reader.lengthAndBytes().slice() };
     }
     case 'transfer-leader':
-      return { type, ...envelope, transferee: reader.varint() };
+      return { type, to, from, term, transferee: reader.varint() };
     case 'timeout-now':
-      return { type, ...envelope };
+      return { type, to, from, term };
     default:
       return assertNever(type, 'Raft message');
   }
@@ -205,7 +207,9 @@ function decodeSnapshot(reader: ByteReader): Snapshot {
 function list<T>(reader: ByteReader, decode: (reader: ByteReader) => T): T[] {
   const count = reader.varint();
   if (count > reader.remaining) throw new MalformedBytes(`list of ${count} in ${reader.remaining} bytes`);
-  return Array.from({ length: count }, () => decode(reader));
+  const items: T[] = [];
+  for (let i = 0; i < count; i++) items.push(decode(reader));
+  return items;
 }
 
 function flag(reader: ByteReader): boolean {

@@ -17,6 +17,7 @@ import { onSnapshotSent, onUnreachable } from './leader.js';
 import { applyConfChange, switchToConfiguration } from './membership.js';
 import { refuseMessage } from './message-guard.js';
 import type { PeerMessage, ProposalResult, Refusal, StorageResponse } from './messages.js';
+import type { Quorum } from './quorum.js';
 import { forgetLeader, propose, readIndex, step, tick, ticksUntilDue, transferLeader } from './raft.js';
 import { acceptReady, assembleReady, hasReady, type HandedOut } from './ready-assembly.js';
 import type { Ready } from './ready.js';
@@ -185,6 +186,11 @@ export class RawNode {
   /** How many times as long as usual this node waits for others at present; see `maxPatience`. */
   get patience(): number {
     return this.core.patienceNow;
+  }
+
+  /** Who votes. */
+  get quorum(): Quorum {
+    return this.core.tracker.conf;
   }
 
   status(): NodeStatus {

@@ -165,13 +165,9 @@ export class EntryWriter implements EntryVisitor {
 
   /** The entry, which is the caller's; the writer is empty afterwards. */
   finish(header: EntryHeader): Uint8Array {
-    const head = writeHeader(this.header, header).written();
-    const entry = this.slab.take(head.length + this.writer.length);
-    entry.set(head);
-    entry.set(this.writer.written(), head.length);
-    this.header.clear();
-    this.writer.clear();
-    return entry;
+    const { length } = writeHeader(this.header, header);
+    const entry = this.header.moveTo(this.slab.take(length + this.writer.length), 0);
+    return this.writer.moveTo(entry, length);
   }
 
   private refs(refs: RecordRefs): void {

@@ -259,7 +259,7 @@ export class Life implements PeerListener {
   private submit(requests: ControlRequests, onTaken: () => void): void {
     for (const ticket of requests.reads) this.readFloors.set(ticket, this.world.invariants.readFloor);
     this.toControl.send(() => {
-      void this.control.submit(requests);
+      this.control.submit(requests);
       // What was emitted on the way comes before the answer.
       this.sendEvents();
       this.toData.send(onTaken);

@@ -26,7 +26,7 @@ export type Place =
 
 export class ClusterIdentity {
   private readonly log: RaftLog;
-  private readonly self: Speaker;
+  private self: Speaker;
   private readonly clusterVersion: () => number;
   /** The first founding entry in the log, while the node does not belong to its cluster for good. */
   private tentative: { readonly clusterId: ClusterId; readonly index: number } | undefined;
@@ -47,13 +47,14 @@ export class ClusterIdentity {
     return this.log.identity()?.clusterId;
   }
 
+  /** Asked for with everything that a peer sends. */
   speaker(): Speaker {
-    return {
-      ...this.self,
-      raftId: this.raftId,
-      clusterId: this.clusterId ?? '',
-      clusterVersion: this.clusterVersion(),
-    };
+    const { raftId, clusterId = '', self } = this;
+    const clusterVersion = this.clusterVersion();
+    if (raftId !== self.raftId || clusterId !== self.clusterId || clusterVersion !== self.clusterVersion) {
+      this.self = { ...self, raftId, clusterId, clusterVersion };
+    }
+    return this.self;
   }
 
   takePlace(place: Place): void {

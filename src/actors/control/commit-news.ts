@@ -37,12 +37,14 @@ export class CommitNews {
       if (before !== undefined && message.type !== 'append') now.push(before);
       now.push(message);
     }
+    if (this.held.size === 0) this.stop();
     return now;
   }
 
   /** Lets go of everything. */
   stop(): void {
     this.cancelTimer?.();
+    this.cancelTimer = undefined;
     this.held.clear();
   }
 

@@ -19,7 +19,7 @@ import { askRaft } from './ask-raft.js';
 import { ClusterIdentity } from './cluster-identity.js';
 import { ClusterState } from './cluster-state.js';
 import type { ControlMessage } from './control-message.js';
-import { type ControlOptions, type ControlParts, type ControlRequests, weighRequests } from './control-options.js';
+import { type ControlOptions, type ControlParts, type ControlRequests } from './control-options.js';
 import type { ControlEvent } from './events.js';
 import { Founding } from './founding.js';
 import { JoinRequests } from './join-requests.js';
@@ -31,9 +31,6 @@ import { RaftClock } from './raft-clock.js';
 import { SnapshotKeeper, type WrittenSnapshot } from './snapshot-keeper.js';
 import { type SnapshotSending, SnapshotTransfer } from './snapshot-transfer.js';
 import { ViewNews } from './view-news.js';
-
-/** So much of a turn's requests is small for the mailbox, whose room is free again when they have been taken. */
-const PATIENT_BYTES = 64 * 1024;
 
 export class ControlActor implements PeerHandler {
   private readonly options: ControlOptions;
@@ -148,10 +145,9 @@ export class ControlActor implements PeerHandler {
   }
 
   /**
-   * Proposals and reads of one turn, answered by events. Where a proposal stands is of interest once something is committed there;
-   * and that requests have been taken, while few wait.
+   * Proposals and reads of one turn, answered by events. Where a proposal stands is of interest once something is committed there.
    */
-  submit(requests: ControlRequests): Promise<void> {
+  submit(requests: ControlRequests): void {
     const { incarnation } = this.options.speaker;
     for (const event of this.participant?.ask(requests) ?? askRaft(requests, undefined, incarnation)) {
       if (event.type === 'proposed') this.outbox.emitLater(event);
@@ -161,7 +157,6 @@ export class ControlActor implements PeerHandler {
       this.participant?.onMainApplied(requests.applied);
       this.snapshots.onApplied(requests.applied);
     }
-    return weighRequests(requests) > PATIENT_BYTES ? Promise.resolve() : this.outbox.flushed();
   }
 
   /** In ecc mode: what the main thread has to say to the leader from now on. Renewed as it changes. */
@@ -312,6 +307,7 @@ export class ControlActor implements PeerHandler {
       ...this.parts,
       ...{ options, identity, state, snapshots, traffic, prng },
       emit: (event) => this.outbox.emit(event),
+      emitLater: (event) => this.outbox.emitLater(event),
       onSoftState: () => {
         this.clock.onRole();
         this.emitView();
@@ -358,7 +354,7 @@ export class ControlActor implements PeerHandler {
 }
 
 /** For what only has to be said some time. */
-export const PATIENCE_MS = 5;
+export const PATIENCE_MS = 20;
 
 /**
  * Events on their way to the main thread, in the order in which they happened. A message to another thread and the wake-up that
@@ -369,7 +365,6 @@ export class EventOutbox {
   private readonly scheduler: Scheduler;
   private readonly send: (event: ControlEvent) => void;
   private waiting: ControlEvent[] = [];
-  private onFlushed: (() => void)[] = [];
   private cancelTimer: (() => void) | undefined;
 
   /** @param send takes an event at once. */
@@ -390,23 +385,13 @@ export class EventOutbox {
     this.flushLater();
   }
 
-  /** Resolves when events leave the next time, or when they would. */
-  flushed(): Promise<void> {
-    return new Promise((resolve) => {
-      this.onFlushed.push(resolve);
-      this.flushLater();
-    });
-  }
-
   /** Sends everything that waits. */
   flush(): void {
     this.cancelTimer?.();
     this.cancelTimer = undefined;
-    const { waiting, onFlushed } = this;
+    const { waiting } = this;
     this.waiting = [];
-    this.onFlushed = [];
     for (const event of waiting) this.send(event);
-    for (const resolve of onFlushed) resolve();
   }
 
   private flushLater(): void {

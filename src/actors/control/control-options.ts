@@ -7,6 +7,7 @@ import type { LossPolicy } from '../../cluster/losses.js';
 import type { Founder, Speaker } from '../../cluster/speaker.js';
 import type { RaftLog } from '../../raft/log-store.js';
 import type { SnapshotFiles } from '../data/snapshot-files.js';
+import { HANDED_OVER_BYTES, handOver } from '../runtime/hand-over.js';
 import type { Scheduler } from '../runtime/scheduler.js';
 import type { PeerTransport } from './ports.js';
 import type { SnapshotPolicy } from './snapshot-keeper.js';
@@ -97,4 +98,10 @@ export interface ControlRequests {
 /** Bytes that a batch of work holds in the control actor's mailbox. */
 export function weighRequests({ proposals }: ControlRequests): number {
   return proposals.reduce((sum, { data }) => sum + data.byteLength, 0);
+}
+
+/** Large entries change owner. */
+export function forAnotherThread(requests: ControlRequests): ControlRequests {
+  if (weighRequests(requests) < HANDED_OVER_BYTES) return requests;
+  return handOver(requests, requests.proposals.map(({ data }) => data.buffer));
 }

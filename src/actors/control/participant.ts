@@ -20,7 +20,7 @@ import type { ReadState, SoftState } from '../../raft/ready.js';
 import type { NodeStatus } from '../../raft/status.js';
 import type { Entry, Snapshot } from '../../raft/types.js';
 import { RaftStateMachine } from '../raft-state-machine.js';
-import { handOver } from '../runtime/hand-over.js';
+import { HANDED_OVER_BYTES, handOver } from '../runtime/hand-over.js';
 import { askRaft } from './ask-raft.js';
 import type { ClusterIdentity } from './cluster-identity.js';
 import type { ClusterState, UserTable } from './cluster-state.js';
@@ -48,6 +48,8 @@ export interface ParticipantParts extends Omit<ControlParts, 'files' | 'close'> 
   readonly traffic: SnapshotTransfer;
   readonly prng: Prng;
   readonly emit: (event: ControlEvent) => void;
+  /** For what nobody waits for. */
+  readonly emitLater: (event: ControlEvent) => void;
   /** This node has another role, or knows another leader. */
   readonly onSoftState: () => void;
   /** The log cannot be read or written, or there is a defect: the node must not go on. */
@@ -65,6 +67,8 @@ export class Participant {
   private softState: SoftState = { leader: 0, role: 'follower' };
   /** Term of the last entry that has been applied here. */
   private appliedTerm = 0;
+  /** Reads of this node wait for entries up to here. */
+  private awaitedIndex = 0;
 
   constructor(parts: ParticipantParts) {
     this.parts = parts;
@@ -291,7 +295,10 @@ export class Participant {
   private onCommitted(entries: readonly Entry[]): void {
     const last = entries.at(-1);
     this.appliedTerm = last?.term ?? this.appliedTerm;
-    this.parts.emit(committedEvent(entries));
+    // A follower's store is needed by nobody but its reads, so it is brought up to date for many entries at a time.
+    const isAwaited = this.isLeader || this.ecc !== undefined || (entries[0]?.index ?? 0) <= this.awaitedIndex;
+    if (isAwaited || payloadBytes(entries) >= HANDED_OVER_BYTES) this.parts.emit(committedEvent(entries));
+    else this.parts.emitLater(committedEvent(entries));
     if (last !== undefined) this.userNews.onApplied(last.index);
     this.ecc?.onCommitted(entries);
     if (this.parts.snapshots.onCommitted(entries)) this.parts.emit({ type: 'snapshot-due' });
@@ -301,8 +308,10 @@ export class Participant {
 
   private onReadState(state: ReadState): void {
     const ticket = ticketOfReadContext(state.context, this.parts.options.speaker.incarnation);
-    if (ticket !== undefined) this.parts.emit({ type: 'read-ready', ticket, index: state.index });
-    else if (!this.userNews.onReadState(state)) this.ecc?.onReadState(state);
+    if (ticket !== undefined) {
+      this.awaitedIndex = Math.max(this.awaitedIndex, state.index);
+      this.parts.emit({ type: 'read-ready', ticket, index: state.index });
+    } else if (!this.userNews.onReadState(state)) this.ecc?.onReadState(state);
   }
 
   private onSnapshot(snapshot: Snapshot): void {
@@ -321,9 +330,6 @@ function notTakenOver(): DcacheError {
   return new DcacheError('NO_LEADER', 'the new leader has not taken over yet; try again in a moment');
 }
 
-/** Below this a copy between threads costs less than to hand memory over. */
-const HANDED_OVER_BYTES = 32 * 1024;
-
 /**
  * Committed entries on their way to the main thread.
  *
@@ -338,7 +344,7 @@ export function committedEvent(entries: readonly Entry[]): ControlEvent {
     const start = end;
     end += entry.data.length;
     bytes.set(entry.data, start);
-    return { ...entry, data: bytes.subarray(start, end) };
+    return { term: entry.term, index: entry.index, type: entry.type, data: bytes.subarray(start, end) };
   });
   return handOver({ type: 'committed', entries: moved }, [bytes.buffer]);
 }

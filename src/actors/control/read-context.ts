@@ -4,15 +4,21 @@
  */
 import { copyBytes } from '../../base/bytes.js';
 
+/** Each read passes here, and memory of its own would cost more than the rest. */
+const NUMBERS = new Float64Array(2);
+const BYTES = new Uint8Array(NUMBERS.buffer);
+
 export function encodeReadContext(incarnation: number, ticket: number): Uint8Array {
-  return new Uint8Array(Float64Array.of(incarnation, ticket).buffer);
+  NUMBERS[0] = incarnation;
+  NUMBERS[1] = ticket;
+  return copyBytes(BYTES);
 }
 
 /** The ticket, undefined when the question was not asked by this life. */
 export function ticketOfReadContext(context: Uint8Array, incarnation: number): number | undefined {
   if (context.length !== 2 * Float64Array.BYTES_PER_ELEMENT) return undefined;
-  const [asker, ticket] = new Float64Array(copyBytes(context).buffer);
-  return asker === incarnation ? ticket : undefined;
+  BYTES.set(context);
+  return NUMBERS[0] === incarnation ? NUMBERS[1] : undefined;
 }
 
 /**

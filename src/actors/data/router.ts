@@ -320,7 +320,7 @@ export class Router extends RequestRouter<RouterParts> {
   private flushLater(): void {
     if (this.flushScheduled) return;
     this.flushScheduled = true;
-    this.parts.scheduler.nextTurn(() => {
+    this.parts.scheduler.whenGathered(() => {
       this.flushScheduled = false;
       this.flush();
     });

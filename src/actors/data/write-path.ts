@@ -111,7 +111,7 @@ export class WritePath {
       for (const write of batch) write.exposed = true;
       this.proposed.set(ticket, { writes: batch });
       const writes = batch.map(({ request }) => this.asLogged(this.noted.settle(request)));
-      proposals.push({ ticket, data: encodeWriteBatch({ ...header(), writes }) });
+      proposals.push({ ticket, data: encodeWriteBatch({ writes, ...header() }) });
       batch = [];
       batchBytes = 0;
     };

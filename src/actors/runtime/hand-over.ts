@@ -3,6 +3,9 @@
  * does not know what is inside; it costs nothing within one thread, where values are passed as they are.
  */
 
+/** Below this a copy between threads costs less than to hand memory over. */
+export const HANDED_OVER_BYTES = 32 * 1024;
+
 const buffersOf = new WeakMap<object, readonly ArrayBuffer[]>();
 
 /**
@@ -16,10 +19,10 @@ export function handOver<T extends object>(value: T, buffers: readonly ArrayBuff
 
 /** The buffers marked on the given values, each once. */
 export function handedOver(values: readonly unknown[]): ArrayBuffer[] {
-  const found = new Set<ArrayBuffer>();
+  let found: Set<ArrayBuffer> | undefined;
   for (const value of values) {
     if (typeof value !== 'object' || value === null) continue;
-    for (const buffer of buffersOf.get(value) ?? []) found.add(buffer);
+    for (const buffer of buffersOf.get(value) ?? []) (found ??= new Set()).add(buffer);
   }
-  return [...found];
+  return found === undefined ? [] : [...found];
 }

@@ -6,13 +6,12 @@
  */
 import { MessageChannel, type MessagePort, receiveMessageOnPort, Worker } from 'node:worker_threads';
 import { type Remote, transfer, wrap } from 'comlink';
-import nodeEndpoint from 'comlink/dist/esm/node-adapter.mjs';
 import { assert, assertNever } from '../../base/assert.js';
 import { asDcacheError, DcacheError, isErrorCode, reasonOf } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import type { ActorRef } from './actor.js';
 import { handedOver } from './hand-over.js';
-import { isThreadPost, type Reply, type ThreadHost, type ThreadPost, type ThreadStart } from './thread-host.js';
+import { isThreadPost, type Reply, sharedEndpoint, type ThreadHost, type ThreadPost, type ThreadStart, type Told } from './thread-host.js';
 import { decodeError } from './wire-error.js';
 
 export interface ThreadActorParts<Options, Event> {
@@ -53,6 +52,10 @@ interface Call {
  */
 const YOUNG_GENERATION_MIB = 3;
 
+/** Of what is told: so little may stay in the mailbox's books, though it has been taken. */
+const PATIENT_MESSAGES = 8;
+const PATIENT_BYTES = 64 * 1024;
+
 export class ThreadActor<A, Event = never> {
   readonly ref: ActorRef<A> = refTo<A>((method, args) => this.call(method, args));
   private readonly parts: ThreadActorParts<unknown, Event>;
@@ -62,6 +65,8 @@ export class ThreadActor<A, Event = never> {
   private readonly host: Remote<ThreadHost>;
   /** Sent and not answered. */
   private readonly pending = new Set<Call>();
+  /** Told and not known to be taken, oldest first. */
+  private readonly told: { readonly weight: number; readonly onTaken: (() => void) | undefined }[] = [];
   private state: 'starting' | 'running' | 'stopping' | 'stopped' | 'failed' = 'starting';
   /** Settle the wait of `start`, and later that of `stop`. */
   private onReady: () => void = () => undefined;
@@ -83,11 +88,8 @@ export class ThreadActor<A, Event = never> {
     this.worker.once('exit', (code) => {
       this.afterLastMessages(new DcacheError('INTERNAL', `the thread of ${name} ended with exit code ${code}`));
     });
-    ours.on('message', (message: unknown) => {
-      if (isThreadPost(message)) this.onPost(message);
-    });
     ours.on('messageerror', (error: Error) => this.onEnded(error));
-    this.host = wrap<ThreadHost>(nodeEndpoint(ours));
+    this.host = wrap<ThreadHost>(sharedEndpoint(ours, isThreadPost, (message) => this.onPost(message)));
   }
 
   /**
@@ -110,9 +112,29 @@ export class ThreadActor<A, Event = never> {
     return actor;
   }
 
-  /** Accepted and not yet answered. */
+  /**
+   * A message that has no answer, at a third of the cost of a call. What the actor throws at it is its failure, and so is a full mailbox. That it was taken
+   * is learnt with the next events, or at once where many or large ones wait. Nothing happens once the actor does not run.
+   */
+  tell<Method extends keyof A & string>(
+    method: Method,
+    argument: A[Method] extends (argument: infer Argument) => void ? Argument : never,
+    onTaken?: () => void,
+  ): void {
+    if (this.state !== 'running') return;
+    try {
+      const args = [argument];
+      const weight = this.mailbox.admit(this.parts.weigh?.(method, args) ?? 0);
+      const isAwaited = this.told.push({ weight, onTaken }) >= PATIENT_MESSAGES || weight > PATIENT_BYTES;
+      this.port.postMessage([method, argument, isAwaited] satisfies Told, handedOver(args));
+    } catch (error) {
+      this.onEnded(error);
+    }
+  }
+
+  /** Accepted and not yet answered; what was told counts once word of it is awaited. */
   pendingMessages(): number {
-    return this.mailbox.pendingMessages;
+    return this.mailbox.pendingMessages - (this.told.length < PATIENT_MESSAGES ? this.told.length : 0);
   }
 
   pendingBytes(): number {
@@ -171,6 +193,11 @@ export class ThreadActor<A, Event = never> {
         if (this.state === 'starting') this.state = 'running';
         return this.onReady();
       case 'events':
+        for (const { weight, onTaken } of this.told.splice(0, message.taken)) {
+          this.mailbox.release(weight);
+          onTaken?.();
+        }
+        if (message.events.length === 0) return;
         return this.parts.onEvents?.(message.events as readonly Event[]); // emitted by the actor whose event type this is
       case 'failed':
         return this.onEnded(decodeError(message.error));

@@ -6,13 +6,15 @@
  *
  * Exceptions outside messages are not caught here: they end the thread, and its owner learns of them from the worker.
  */
-import { expose, transfer } from 'comlink';
+import { type Endpoint, expose, transfer } from 'comlink';
 import nodeEndpoint from 'comlink/dist/esm/node-adapter.mjs';
+import { EventEmitter } from 'node:events';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { workerData, type MessagePort } from 'node:worker_threads';
 import { assert } from '../../base/assert.js';
 import { DcacheError, EXIT_DATA, EXIT_INTERNAL } from '../../base/errors.js';
 import type { ActorFactory } from './actor.js';
+import { gathering } from './gathering.js';
 import { handedOver } from './hand-over.js';
 import { encodeError, type WireError } from './wire-error.js';
 
@@ -35,12 +37,16 @@ export interface ThreadHost {
   dispose(): Promise<Reply>;
 }
 
-/** Sent one way, on the same port as the replies, so that events keep their place before them. Comlink passes over messages without its `id`. */
+/** Sent one way, on the same port as the replies, so that events keep their place before them. */
 export type ThreadPost =
   | { readonly post: 'ready' }
-  | { readonly post: 'events'; readonly events: readonly unknown[] }
+  /** `taken`: how many more of what was told have been handled. */
+  | { readonly post: 'events'; readonly events: readonly unknown[]; readonly taken: number }
   /** The actor has failed, or could not be made. */
   | { readonly post: 'failed'; readonly error: WireError };
+
+/** A message without an answer, on the same port as calls, so that both keep their order. */
+export type Told = readonly [method: string, argument: unknown, isAwaited: boolean];
 
 export function isThreadPost(message: unknown): message is ThreadPost {
   return typeof message === 'object' && message !== null && 'post' in message;
@@ -63,13 +69,17 @@ export function runActorThread<A extends object, Options, Event = never>(
     port.postMessage(message, [...buffers]);
   let hasFailed = false;
   let events: Event[] = [];
+  let taken = 0;
+  let isAwaited = false;
 
   const flush = (): void => {
     const batch = events;
     events = [];
-    if (batch.length === 0 || hasFailed) return;
+    if ((batch.length === 0 && !isAwaited) || hasFailed) return;
     try {
-      post({ post: 'events', events: batch }, handedOver(batch));
+      post({ post: 'events', events: batch, taken }, handedOver(batch));
+      taken = 0;
+      isAwaited = false;
     } catch (error) {
       fail(error); // an event that is not plain data
     }
@@ -85,7 +95,7 @@ export function runActorThread<A extends object, Options, Event = never>(
     });
   };
   const emit = (event: Event): void => {
-    if (events.push(event) === 1) queueMicrotask(flush);
+    if (events.push(event) === 1) gathering.add(flush);
   };
 
   const answer = async (actor: A, method: string, args: readonly unknown[]): Promise<Reply> => {
@@ -108,11 +118,36 @@ export function runActorThread<A extends object, Options, Event = never>(
       deliver: (method, args) => answer(actor, method, args),
       dispose: () => answer(actor, 'dispose', []),
     };
-    expose(host, nodeEndpoint(port));
+    const take = (told: Told): void => {
+      try {
+        if (!hasFailed) call(actor, told[0], [told[1]]);
+      } catch (error) {
+        fail(error);
+      }
+      taken++;
+      if (!told[2]) return;
+      isAwaited = true;
+      gathering.add(flush);
+    };
+    expose(host, sharedEndpoint(port, (message): message is Told => Array.isArray(message), take));
     flush();
     post({ post: 'ready' });
   };
   serve().catch(fail);
+}
+
+/** Comlink's end of a port over which messages of our own go as well. It does not see those. */
+export function sharedEndpoint<Own>(
+  port: MessagePort,
+  isOwn: (message: unknown) => message is Own,
+  take: (message: Own) => void,
+): Endpoint {
+  const others = Object.assign(new EventEmitter(), { postMessage: port.postMessage.bind(port) });
+  port.on('message', (message: unknown) => {
+    if (isOwn(message)) gathering.read(take, message);
+    else others.emit('message', message);
+  });
+  return nodeEndpoint(others);
 }
 
 const NEVER = new Promise<never>(() => undefined);

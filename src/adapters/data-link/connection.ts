@@ -12,6 +12,7 @@ import type { OnReadOpts, Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
 import { gathering } from '../../actors/runtime/gathering.js';
 import { type Scheduler, untilNext } from '../../actors/runtime/scheduler.js';
+import { copyInto } from '../../base/bytes.js';
 import {
   checkPayload,
   emptyFrame,
@@ -274,8 +275,6 @@ const LARGEST_REUSED_BYTES = 1024 * 1024;
 const REUSED_UNIT_BYTES = 8 * 1024;
 /** Memory that is given away may be larger than what it holds by this part. */
 const MAX_WASTE = 1 / 4;
-/** So few are copied in less time than a view of them is made. */
-const BYTEWISE_BYTES = 256;
 const NOTHING = new Uint8Array(0);
 
 /**
@@ -399,8 +398,7 @@ export class FrameReader {
   private fill(target: Uint8Array, piece: Uint8Array, at: number, end: number): number {
     const { used } = this;
     const count = Math.min(target.length - used, end - at);
-    if (count > BYTEWISE_BYTES) target.set(piece.subarray(at, at + count), used);
-    else for (let i = 0; i < count; i++) target[used + i] = piece[at + i] ?? 0;
+    copyInto(target, used, piece, at, count);
     this.used += count;
     return count;
   }

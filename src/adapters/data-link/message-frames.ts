@@ -13,8 +13,6 @@ const FRAMING_BYTES = 16;
 /** Of a frame with messages. */
 export const MAX_PAYLOAD_BYTES = LIMITS.maxDataMessageBytes + FRAMING_BYTES;
 
-const HEADER_ROOM = new Uint8Array(FRAME_HEADER_BYTES);
-
 /** A message that waits for its frame. */
 export interface SizedMessage {
   readonly message: DataMessage;
@@ -52,7 +50,7 @@ export function* framesOf(
 /** @param sizeBytes of all messages, at most maxDataFrameBytes unless there is one */
 export function frameOf(messages: readonly SizedMessage[], sizeBytes: number, buffers: FrameBuffers): Uint8Array<ArrayBuffer> {
   const writer = new ByteWriter(buffers.take(FRAME_HEADER_BYTES + FRAMING_BYTES + sizeBytes));
-  writer.raw(HEADER_ROOM).varint(messages.length);
+  writer.skip(FRAME_HEADER_BYTES).varint(messages.length);
   for (const { message } of messages) writeDataMessage(writer, message);
   const frame = writer.align(PAYLOAD_UNIT_BYTES).finishView();
   sealFrame('messages', frame);

@@ -2,10 +2,10 @@
 import { parseAddress } from '../../base/address.js';
 import type { Caller, KvRequest } from '../../store/requests.js';
 import type { ConnectionTimings } from '../data-link/connection.js';
-import { guestGreetingFrame, MAX_GUEST_GREETING_BYTES, readGuestGreeting } from '../data-link/greeting.js';
+import { type GuestGreeting, guestGreetingFrame, MAX_GUEST_GREETING_BYTES, readGuestGreeting } from '../data-link/greeting.js';
 import { realScheduler } from '../real-timers.js';
 import type { Dialer } from '../security/dialer.js';
-import { AskingLink, type LinkEnd } from './asking-link.js';
+import { AskingLink, type Introduction, type LinkEnd } from './asking-link.js';
 
 const TIMINGS: ConnectionTimings = { pulseMs: 1_000, greetingMs: 2_000 };
 
@@ -22,23 +22,21 @@ export interface ClientLinkParts {
 export function dialClientLink(address: string, parts: ClientLinkParts): AskingLink | undefined {
   const { clusterId, dialer } = parts;
   const target = parseAddress(address);
-  const greeting = guestGreetingFrame('client', {
-    clusterId,
-    authorization: dialer.callHeaders?.['authorization'] ?? '',
-  });
-  if (target === undefined || greeting.length > MAX_GUEST_GREETING_BYTES) return undefined;
-  return new AskingLink(target, {
-    ...parts,
-    scheduler: realScheduler,
-    timings: TIMINGS,
-    introduction: {
-      name: address,
-      greeting,
-      type: 'client',
-      refuse: (answer) => {
-        const { clusterId: other } = readGuestGreeting(answer);
-        return other === clusterId ? undefined : { reason: 'cluster', message: `${address} belongs to ${other}` };
-      },
+  const authorization = dialer.callHeaders?.['authorization'] ?? '';
+  const introduction = guestIntroduction(address, { clusterId, authorization, address: '' });
+  if (target === undefined || introduction.greeting.length > MAX_GUEST_GREETING_BYTES) return undefined;
+  return new AskingLink(target, { ...parts, scheduler: realScheduler, timings: TIMINGS, introduction });
+}
+
+/** For a link to the client port at `address`. */
+export function guestIntroduction(address: string, guest: GuestGreeting): Introduction {
+  return {
+    name: address,
+    greeting: guestGreetingFrame('client', guest),
+    type: 'client',
+    refuse: (answer) => {
+      const { clusterId: other } = readGuestGreeting(answer);
+      return other === guest.clusterId ? undefined : { reason: 'cluster', message: `${address} belongs to ${other}` };
     },
-  });
+  };
 }

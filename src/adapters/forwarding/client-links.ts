@@ -1,6 +1,6 @@
 /**
  * Links that clients make to the client port beside their Sessions: requests and answers in frames, which cost a fraction of HTTP/2 while few are under way.
- * A client says once which cluster it means and who it is. Other nodes come in by the same door, to tell what was published.
+ * A client says once which cluster it means and who it is. Other nodes come in by the same door, to tell what was published, and in raft mode to pass requests on.
  */
 import type { Socket } from 'node:net';
 import type { RpcServer } from '../../actors/rpc-server.js';
@@ -73,7 +73,7 @@ export class ClientLinks {
       if (!connection.isOpen) return;
       const heir =
         type === 'client'
-          ? this.links.take(connection, { name: from, visitor, forwards: false })
+          ? this.takeForRequests(connection, visitor, address)
           : this.takeForChannels(connection, visitor, address);
       if (heir === undefined) return connection.close();
       connection.handTo(heir);
@@ -82,6 +82,12 @@ export class ClientLinks {
     } catch (error) {
       connection.closeWith(refusalFrame({ reason: 'other', message: asDcacheError(error).message }));
     }
+  }
+
+  private takeForRequests(connection: Connection, visitor: Visitor, address: string): ConnectionListener | undefined {
+    if (address === '') return this.links.take(connection, { name: visitor.address, visitor, forwards: false });
+    if (visitor.mayForward) return this.links.take(connection, { name: address, visitor, forwards: true });
+    throw new DcacheError('NOT_ALLOWED', 'only nodes of this cluster pass on the requests of others');
   }
 
   private takeForChannels(connection: Connection, visitor: Visitor, address: string): ConnectionListener | undefined {

@@ -119,7 +119,8 @@ class AnsweringLink implements ConnectionListener {
 
   onFrames(frames: readonly Frame[]): boolean {
     // He says who he is with each link that he makes.
-    if (this.asker.visitor.mustComeAgain) this.shutDown();
+    const { visitor, forwards } = this.asker;
+    if (visitor.mustComeAgain || (forwards && !visitor.mayForward)) this.shutDown();
     for (const { type, payload } of frames) {
       if (type !== 'requests') throw new LinkFault('malformed', `a frame of type ${type} where none is expected`);
       if (this.stopping) continue;

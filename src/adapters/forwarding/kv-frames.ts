@@ -1,10 +1,9 @@
 /** Requests and answers of a forwarding link in frames: those of one turn in one, or in a few when they are large. */
 import { ByteReader, MalformedBytes } from '../../base/byte-reader.js';
-import { ByteWriter } from '../../base/byte-writer.js';
-import { ByteSlab } from '../../base/bytes.js';
 import { LIMITS } from '../../base/limits.js';
 import type { KvRequest } from '../../store/requests.js';
-import { FRAME_HEADER_BYTES, LinkFault, PAYLOAD_UNIT_BYTES, sealFrame } from '../data-link/frame.js';
+import { FrameCollector } from '../data-link/frame-collector.js';
+import { LinkFault, PAYLOAD_UNIT_BYTES } from '../data-link/frame.js';
 import { type Answer, readAnswer, writeAnswer } from './answer-codec.js';
 import { readRequest, writeRequest } from './request-codec.js';
 
@@ -15,9 +14,6 @@ import { readRequest, writeRequest } from './request-codec.js';
 export const CLIENT_LINK_VERSION = 1;
 /** Of a frame, which ends with the request or answer that takes it over maxSessionBatchBytes. */
 export const MAX_PAYLOAD_BYTES = LIMITS.maxSessionBatchBytes + LIMITS.maxForwardedBytes;
-/** Longer frames take the memory along that they were written in. */
-const LONGEST_COPIED_BYTES = 16 * 1024;
-const HEADER_ROOM = new Uint8Array(FRAME_HEADER_BYTES);
 
 export interface AskedRequest {
   /** Above 0, of all requests of one link. */
@@ -32,21 +28,7 @@ export interface GivenAnswer {
   readonly answer: Answer;
 }
 
-/** Collects what goes into one frame after the other. */
-export class FrameWriter {
-  private readonly type: 'requests' | 'answers';
-  private readonly writer = new ByteWriter(LONGEST_COPIED_BYTES).raw(HEADER_ROOM);
-  private readonly slab = new ByteSlab();
-
-  constructor(type: 'requests' | 'answers') {
-    this.type = type;
-  }
-
-  /** Of what has been added since the last frame. */
-  get bytes(): number {
-    return this.writer.length - FRAME_HEADER_BYTES;
-  }
-
+export class FrameWriter extends FrameCollector {
   /** Nothing more should be added to this frame. */
   get isFull(): boolean {
     return this.bytes >= LIMITS.maxSessionBatchBytes;
@@ -58,23 +40,6 @@ export class FrameWriter {
 
   addAnswer(id: number, answer: Answer): void {
     writeAnswer(this.writer.varint(id), answer);
-  }
-
-  /** The frame, which is the caller's. The next one begins. */
-  take(): Uint8Array {
-    const { writer } = this;
-    writer.uint8(0).align(PAYLOAD_UNIT_BYTES);
-    const frame = writer.length > LONGEST_COPIED_BYTES ? writer.finishView() : this.copyOf(writer.written());
-    sealFrame(this.type, frame);
-    writer.clear();
-    writer.raw(HEADER_ROOM);
-    return frame;
-  }
-
-  private copyOf(written: Uint8Array): Uint8Array {
-    const frame = this.slab.take(written.length);
-    frame.set(written);
-    return frame;
   }
 }
 

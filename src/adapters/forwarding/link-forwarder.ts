@@ -1,8 +1,8 @@
 /**
- * Takes requests to the nodes that lead, in ecc mode: small ones over a forwarding link, everything else over a Session, which costs several
+ * Takes requests to the nodes that lead: small ones over a forwarding link, everything else over a Session, which costs several
  * times the processor time.
  *
- * A node says on its Session that it takes links, and where; one of an older version does not, and is never sent a greeting that it would not
+ * A node says on its Session that it takes links: in ecc mode at its data port, in raft mode at its client port; one of an older version does not, and is never sent a greeting that it would not
  * understand. So the first requests to a node go over the Session, and so do all while there is no link. Only requests of one link keep their
  * order: what takes the other way may overtake them.
  */
@@ -19,6 +19,7 @@ import { greetingFrame, type LinkSelf, readGreeting, refuseGreeting } from '../d
 import { SessionForwarder } from '../grpc/session-forwarder.js';
 import { type Dialer, PLAIN } from '../security/dialer.js';
 import { AskingLink, type Introduction, type LinkEnd } from './asking-link.js';
+import { guestIntroduction } from './client-link.js';
 import { isSmall } from './kv-frames.js';
 
 /** From the end of a link, or a try for one, to the next. */
@@ -26,8 +27,13 @@ const PAUSE_MS = 1_000;
 /** A link that was not used for so long is closed when another one is made: that node does not lead any more. */
 const UNUSED_MS = 30_000;
 
+/** A node without a data port. */
+interface GuestSelf extends Pick<LinkSelf, 'clusterId'> {
+  readonly clientAddress: string;
+}
+
 export interface LinkForwarderOptions {
-  readonly self: LinkSelf;
+  readonly self: LinkSelf | GuestSelf;
   readonly logger: Logger;
   readonly metrics: Metrics;
   readonly scheduler?: Scheduler;
@@ -36,7 +42,7 @@ export interface LinkForwarderOptions {
 }
 
 export class LinkForwarder implements Forwarder {
-  private readonly self: LinkSelf;
+  private readonly self: LinkSelf | GuestSelf;
   private readonly logger: Logger;
   private readonly scheduler: Scheduler;
   private readonly timings: ConnectionTimings;
@@ -96,14 +102,15 @@ export class LinkForwarder implements Forwarder {
   }
 
   private maybeLink(clientAddress: string): void {
-    const peer = this.sessions.linkPeer(clientAddress);
-    const address = parseAddress(peer?.dataAddress ?? '');
-    if (peer === undefined || address === undefined || this.closed) return;
     const nowMs = this.scheduler.nowMs();
     if (nowMs < (this.pausedUntilMs.get(clientAddress) ?? 0)) return;
+    const door = this.doorOf(clientAddress);
+    const address = parseAddress(door?.address ?? '');
+    if (door === undefined || address === undefined || this.closed) return;
+    const { introduction } = door;
     for (const link of this.links.values()) if (link.lastUsedMs < nowMs - UNUSED_MS) link.close();
     const link = new AskingLink(address, {
-      introduction: this.introductionTo(peer),
+      introduction,
       scheduler: this.scheduler,
       timings: this.timings,
       dialer: this.dialer,
@@ -113,14 +120,24 @@ export class LinkForwarder implements Forwarder {
       onOver: (end) => {
         this.links.delete(clientAddress);
         this.pausedUntilMs.set(clientAddress, this.scheduler.nowMs() + PAUSE_MS);
-        this.note(clientAddress, peer, end);
+        this.note(clientAddress, introduction.name, end);
       },
     });
     this.links.set(clientAddress, link);
   }
 
-  private introductionTo({ nodeId, dataAddress }: DataPeer): Introduction {
-    const { self } = this;
+  /** Where that node takes links; undefined: it has not said so. */
+  private doorOf(address: string): { readonly address: string; readonly introduction: Introduction } | undefined {
+    const { self, sessions } = this;
+    if ('clientAddress' in self) {
+      const guest = { clusterId: self.clusterId(), authorization: '', address: self.clientAddress };
+      return sessions.takesLinks(address) ? { address, introduction: guestIntroduction(address, guest) } : undefined;
+    }
+    const peer = sessions.linkPeer(address);
+    return peer && { address: peer.dataAddress, introduction: this.introductionTo(self, peer) };
+  }
+
+  private introductionTo(self: LinkSelf, { nodeId, dataAddress }: DataPeer): Introduction {
     return {
       name: nodeId,
       greeting: greetingFrame(self, nodeId, 'forwarding'),
@@ -133,8 +150,8 @@ export class LinkForwarder implements Forwarder {
     };
   }
 
-  private note(clientAddress: string, { nodeId }: DataPeer, { type, cause }: LinkEnd): void {
-    const fields = { peer: nodeId, cause };
+  private note(clientAddress: string, peer: string, { type, cause }: LinkEnd): void {
+    const fields = { peer, cause };
     if (type === 'ended') this.logger.info(fields, 'a forwarding link has ended');
     else if (type === 'not-made') this.logger.debug(fields, 'a forwarding link cannot be made');
     else if (type === 'fault') this.logger.warn(fields, 'a forwarding link was given up');

@@ -1,26 +1,28 @@
 /**
- * This node's connection to one peer: a channel, a greeting that proves who is there, then two streams of messages.
- * Heartbeats and votes have a stream of their own, so that they do not wait behind entries; the heartbeats of nodes travel on
- * it, too. All messages of a turn travel in one frame a stream, or a few when they are large. When anything breaks,
- * everything is closed and begun again after a pause that grows.
+ * This node's connection to one peer: a greeting that proves who is there, then two lanes of messages. Heartbeats and votes have a lane of their own, so
+ * that they do not wait behind entries; the heartbeats of nodes travel on it, too. Lanes are control links (control-link.ts), or streams of gRPC: to
+ * earlier releases, and where something in between passes nothing else. When anything breaks, everything is closed and begun again after a pause that grows.
  */
 import type { Client, ClientWritableStream } from '@grpc/grpc-js';
 import { encodeControlMessage, type ControlMessage } from '../../actors/control/control-message.js';
 import type { PeerAddress } from '../../actors/control/ports.js';
+import { parseAddress } from '../../base/address.js';
 import { asDcacheError, DcacheError, UnsafeAddress, type ErrorCode } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
+import { CONTROL_LINKS_CLUSTER_VERSION } from '../../cluster/cluster-version.js';
 import type { Speaker } from '../../cluster/speaker.js';
-
 import { encodePeerMessage } from '../../raft/message-codec.js';
 import type { PeerMessage } from '../../raft/messages.js';
 import type { Dialer } from '../security/dialer.js';
 import { openChannel, whyUnsafe } from './channel.js';
+import { type Lane, SendingEnd } from './control-link.js';
 import { writeControlMessage } from './control-messages.js';
-import type { MessagesReply, RaftMessages } from './generated/dcache/v1/raft.js';
+import type { RaftMessages } from './generated/dcache/v1/raft.js';
 import { greetPeer, openMessageStream } from './peer-calls.js';
 import { fromGrpcError } from './status.js';
 
 const HELLO_TIMEOUT_MS = 1_000;
+const TRIES_FOR_LINKS = 3;
 /** Appends beyond this many unsent bytes are dropped; Raft sends them again when the peer keeps up. */
 const MAX_UNSENT_BYTES = LIMITS.maxInflightAppendBytes + LIMITS.maxPeerMessageBytes;
 
@@ -51,7 +53,10 @@ export interface PeerLinkListener {
   onRefused(peer: PeerAddress, message: string): void;
 }
 
-type Stream = ClientWritableStream<RaftMessages>;
+interface Lanes {
+  readonly urgent: Lane;
+  readonly bulk: Lane;
+}
 
 const EMPTY_BATCH: RaftMessages = { speaker: undefined, messages: [], control: [], controlMessages: [] };
 /** Of the cluster, from which on heartbeats are protobuf. */
@@ -63,11 +68,10 @@ export class PeerLink {
   private readonly pauses: PeerPauses;
   private readonly dialer: Dialer;
   private client: Client | undefined;
-  private streams: { readonly urgent: Stream; readonly bulk: Stream } | undefined;
-  private readonly outbox = { urgent: noBytes(), bulk: noBytes() };
-  private control: ControlMessage[] = [];
-  private unsentBytes = 0;
-  private flushScheduled = false;
+  private lanes: Lanes | undefined;
+  /** Those that are being made included. */
+  private opened: readonly Lane[] = [];
+  private linksNotMade = 0;
   private pauseMs: number;
   /** What the peer said when it last refused to listen; told once, however often it is tried. */
   private refusal = '';
@@ -87,26 +91,19 @@ export class PeerLink {
   }
 
   get connected(): boolean {
-    return this.streams !== undefined;
+    return this.lanes !== undefined;
   }
 
   send(message: PeerMessage): void {
-    if (this.streams === undefined) return;
-    if (isUrgent(message)) this.outbox.urgent.push(encodePeerMessage(message));
-    else {
-      if (this.unsentBytes > MAX_UNSENT_BYTES) return;
-      const bytes = encodePeerMessage(message);
-      this.unsentBytes += bytes.length;
-      this.outbox.bulk.push(bytes);
-    }
-    this.flushLater();
+    const { lanes } = this;
+    if (lanes === undefined) return;
+    if (isUrgent(message)) lanes.urgent.send(message);
+    else if (lanes.bulk.unsentBytes <= MAX_UNSENT_BYTES) lanes.bulk.send(message);
   }
 
   /** Heartbeats of nodes and answers to them. */
   sendControl(message: ControlMessage): void {
-    if (this.streams === undefined) return;
-    this.control.push(message);
-    this.flushLater();
+    this.lanes?.urgent.sendControl(message);
   }
 
   /**
@@ -131,39 +128,6 @@ export class PeerLink {
     this.hangUp();
   }
 
-  /** As all nodes of the cluster can read them. */
-  private inForm(control: readonly ControlMessage[]): Pick<RaftMessages, 'control' | 'controlMessages'> {
-    if (control.length === 0) return { control: [], controlMessages: [] };
-    return this.listener.speaker().clusterVersion >= STRUCTURED_SINCE
-      ? { control: [], controlMessages: control.map(writeControlMessage) }
-      : { control: control.map(encodeControlMessage), controlMessages: [] };
-  }
-
-  private flushLater(): void {
-    if (this.flushScheduled) return;
-    this.flushScheduled = true;
-    queueMicrotask(() => {
-      this.flushScheduled = false;
-      this.flush();
-    });
-  }
-
-  private flush(): void {
-    const { streams, outbox } = this;
-    const urgent = outbox.urgent.splice(0);
-    const control = this.control.splice(0);
-    const bulk = outbox.bulk.splice(0);
-    if (streams === undefined) return;
-    if (urgent.length + control.length > 0)
-      streams.urgent.write({ ...EMPTY_BATCH, messages: urgent, ...this.inForm(control) });
-    for (const messages of cutFrames(bulk)) {
-      const bytes = bytesOf(messages);
-      streams.bulk.write({ ...EMPTY_BATCH, messages }, () => {
-        if (this.streams === streams) this.unsentBytes -= bytes;
-      });
-    }
-  }
-
   /** Never rejects. */
   private async connect(): Promise<void> {
     this.retry = undefined;
@@ -172,10 +136,12 @@ export class PeerLink {
     try {
       const other = await greetPeer(client, this.peer.controlAddress, this.listener.speaker(), HELLO_TIMEOUT_MS);
       this.checkIdentity(other);
+      const knowsLinks = other.newestVersion >= CONTROL_LINKS_CLUSTER_VERSION;
+      const links = knowsLinks && this.client === client ? await this.openLinks(client) : undefined;
       if (this.closed || this.client !== client) return;
-      this.unsentBytes = 0;
-      this.streams = { urgent: this.openStream(client), bulk: this.openStream(client) };
+      this.lanes = links ?? this.openStreams(client);
       this.pauseMs = this.pauses.firstMs;
+      this.linksNotMade = 0;
       this.refusal = '';
       this.listener.onConnected(this.peer);
     } catch (error) {
@@ -196,13 +162,33 @@ export class PeerLink {
     );
   }
 
-  private openStream(client: Client): Stream {
-    const stream = openMessageStream(client, (error: Error | null, _reply?: MessagesReply) => {
-      this.onBroken(client, error ?? new DcacheError('UNREACHABLE', 'the peer ended the stream'));
-    });
-    stream.on('error', () => undefined); // the callback above is told as well
-    stream.write({ ...EMPTY_BATCH, speaker: this.listener.speaker() });
-    return stream;
+  /** Undefined: they have not come about, though the peer answers by gRPC. */
+  private async openLinks(client: Client): Promise<Lanes | undefined> {
+    const { controlAddress } = this.peer;
+    const address = parseAddress(controlAddress);
+    if (address === undefined) return undefined;
+    const open = (): SendingEnd => new SendingEnd(address, this.listener.speaker(), this.dialer);
+    const lanes = { urgent: open(), bulk: open() };
+    const links = Object.values(lanes);
+    this.opened = links;
+    await Promise.all(links.map(({ made }) => made));
+    if (links.every(({ isOpen }) => isOpen)) {
+      for (const link of links) link.onBroken = (cause) => this.onBroken(client, new DcacheError('UNREACHABLE', cause));
+      client.close();
+      return lanes;
+    }
+    for (const link of links) link.close();
+    // Mostly the peer has gone away meanwhile. So it takes several times in a row, and a node that was slow once is not left with streams.
+    if (++this.linksNotMade < TRIES_FOR_LINKS) throw new DcacheError('UNREACHABLE', `no link to ${controlAddress}`);
+    return undefined;
+  }
+
+  private openStreams(client: Client): Lanes {
+    const speaker = (): Speaker => this.listener.speaker();
+    const open = (): Lane => new StreamLane(client, speaker, (error) => this.onBroken(client, error));
+    const lanes = { urgent: open(), bulk: open() };
+    this.opened = Object.values(lanes);
+    return lanes;
   }
 
   /** @param client the connection that broke; an older one than the present is of no interest any more. */
@@ -228,14 +214,67 @@ export class PeerLink {
    * there can send Node's HTTP/2 into an endless loop (a peer that was paused and continued did), so they are cancelled later.
    */
   private hangUp(): void {
-    const { client, streams } = this;
+    const { client, opened } = this;
     this.client = undefined;
-    this.streams = undefined;
+    this.lanes = undefined;
+    this.opened = [];
     setImmediate(() => {
-      streams?.urgent.cancel();
-      streams?.bulk.cancel();
+      for (const lane of opened) lane.close();
       client?.close();
     });
+  }
+}
+
+/** All messages of a turn travel in one message of gRPC, or a few when they are large. */
+class StreamLane implements Lane {
+  unsentBytes = 0;
+  private readonly stream: ClientWritableStream<RaftMessages>;
+  private readonly speaker: () => Speaker;
+  private readonly messages: Uint8Array[] = [];
+  private readonly control: ControlMessage[] = [];
+
+  constructor(client: Client, speaker: () => Speaker, onBroken: (error: Error) => void) {
+    this.speaker = speaker;
+    this.stream = openMessageStream(client, (error: Error | null) => {
+      onBroken(error ?? new DcacheError('UNREACHABLE', 'the peer ended the stream'));
+    });
+    this.stream.on('error', () => undefined); // the callback above is told as well
+    this.stream.write({ ...EMPTY_BATCH, speaker: speaker() });
+  }
+
+  send(message: PeerMessage): void {
+    this.flushLater();
+    const bytes = encodePeerMessage(message);
+    this.unsentBytes += bytes.length;
+    this.messages.push(bytes);
+  }
+
+  sendControl(message: ControlMessage): void {
+    this.flushLater();
+    this.control.push(message);
+  }
+
+  close(): void {
+    this.stream.cancel();
+  }
+
+  private flushLater(): void {
+    if (this.messages.length + this.control.length === 0) queueMicrotask(() => this.flush());
+  }
+
+  private flush(): void {
+    const frames = cutFrames(this.messages.splice(0));
+    for (const messages of frames.length > 0 ? frames : [[]]) {
+      const batch = { ...EMPTY_BATCH, messages, ...this.inForm(this.control.splice(0)) };
+      this.stream.write(batch, () => (this.unsentBytes -= bytesOf(messages)));
+    }
+  }
+
+  /** As all nodes of the cluster can read them. */
+  private inForm(control: readonly ControlMessage[]): Pick<RaftMessages, 'control' | 'controlMessages'> {
+    return this.speaker().clusterVersion >= STRUCTURED_SINCE
+      ? { control: [], controlMessages: control.map(writeControlMessage) }
+      : { control: control.map(encodeControlMessage), controlMessages: [] };
   }
 }
 
@@ -252,10 +291,6 @@ function cutFrames(messages: readonly Uint8Array[]): Uint8Array[][] {
     frames.at(-1)?.push(message);
   }
   return frames;
-}
-
-function noBytes(): Uint8Array[] {
-  return [];
 }
 
 function bytesOf(messages: readonly Uint8Array[]): number {

@@ -1,4 +1,5 @@
 /** The control port: takes Raft's messages, greetings and join requests from other nodes to the control actor. */
+import type { Socket } from 'node:net';
 import type { sendUnaryData, Server, ServerReadableStream, ServerUnaryCall } from '@grpc/grpc-js';
 import { decodeControlMessage } from '../../actors/control/control-message.js';
 import type { PeerHandler } from '../../actors/control/ports.js';
@@ -10,6 +11,7 @@ import type { Speaker } from '../../cluster/speaker.js';
 import { decodePeerMessage } from '../../raft/message-codec.js';
 import { OPEN_PORT, type PortGuard } from '../security/port-guard.js';
 import { createGrpcServer } from './channel.js';
+import { HearingEnd } from './control-link.js';
 import { readControlMessage } from './control-messages.js';
 import { bindGrpcServer, closeGrpcServer, hangUpGrpcServer } from './server-connections.js';
 import {
@@ -39,6 +41,7 @@ export class PeerServer {
   private handler: PeerHandler | undefined;
   /** Ends one open stream of messages each. */
   private readonly streams = new Set<(error: DcacheError) => void>();
+  private readonly links = new Set<HearingEnd>();
 
   constructor(logger: Logger, onGreeted: (speaker: Speaker) => void = () => undefined, guard: PortGuard = OPEN_PORT) {
     this.guard = guard;
@@ -65,7 +68,7 @@ export class PeerServer {
 
   /** Resolves with the port. Rejects with PORT_IN_USE or CONFIG_INVALID. Requests before `serve` are told to come again. */
   listen(address: string): Promise<number> {
-    return bindGrpcServer(this.server, address, '--control-listen', this.guard);
+    return bindGrpcServer(this.server, address, '--control-listen', this.guard, (socket) => this.takeLink(socket));
   }
 
   serve(handler: PeerHandler): void {
@@ -74,12 +77,27 @@ export class PeerServer {
 
   close(): Promise<void> {
     for (const end of this.streams) end(new DcacheError('SHUTTING_DOWN', 'this node is stopping'));
+    for (const link of this.links) link.close();
     return closeGrpcServer(this.server, CLOSE_GRACE_MS);
   }
 
   /** For a node that has failed: see runActorThread. */
   hangUp(): void {
+    for (const link of this.links) link.close();
     hangUpGrpcServer(this.server);
+  }
+
+  private takeLink(socket: Socket): void {
+    const link: HearingEnd = new HearingEnd(socket, {
+      handler: () => this.ready(),
+      // Who is not listened to hears why when he greets again.
+      onRefused: (error) => {
+        const level = error instanceof DcacheError ? 'debug' : error instanceof MalformedBytes ? 'warn' : 'error';
+        this.logger[level](errorFields(error), 'what a peer sent could not be taken');
+      },
+      onOver: () => this.links.delete(link),
+    });
+    this.links.add(link);
   }
 
   private ready(): PeerHandler {

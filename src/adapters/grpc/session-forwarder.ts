@@ -57,6 +57,11 @@ export class SessionForwarder implements Forwarder {
     return this.sessions.get(clientAddress)?.session.linkPeer;
   }
 
+  /** Whether that node has said that it takes links at its client port. */
+  takesLinks(clientAddress: string): boolean {
+    return this.sessions.get(clientAddress)?.session.takesLinks === true;
+  }
+
   close(): void {
     for (const { session } of this.sessions.values()) session.close();
   }

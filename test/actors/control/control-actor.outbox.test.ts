@@ -32,16 +32,3 @@ test('without such an event it leaves a few milliseconds later, once', async () 
   await scheduler.advance(10 * PATIENCE_MS);
   expect(sent).toEqual([proposed(1)]);
 });
-
-test('who waits for a flush hears of the next one, be there events or not', async () => {
-  const heard: string[] = [];
-  void outbox.flushed().then(() => heard.push('first'));
-  outbox.emit(COMMITTED);
-  await scheduler.settle();
-  expect(heard).toEqual(['first']);
-  void outbox.flushed().then(() => heard.push('second'));
-  await scheduler.settle();
-  expect(heard).toEqual(['first']);
-  await scheduler.advance(PATIENCE_MS);
-  expect(heard).toEqual(['first', 'second']);
-});

@@ -106,7 +106,7 @@ const heartbeat: PeerMessage = { type: 'heartbeat', to: 1, from: 2, term: 1, com
 
 test('an answer to a read of an earlier life is no answer to the read of that ticket now', async () => {
   await node.hear(heartbeat);
-  void node.control.submit({ proposals: [], reads: [1], applied: 0 });
+  node.control.submit({ proposals: [], reads: [1], applied: 0 });
   await node.scheduler.settle();
   const asked = node.sent.findLast((message) => message.type === 'read-index');
   const context = asked?.type === 'read-index' ? asked.context : new Uint8Array();
@@ -114,7 +114,7 @@ test('an answer to a read of an earlier life is no answer to the read of that ti
 
   const other = new Fixture(SELF.incarnation + 1);
   await other.hear(heartbeat);
-  void other.control.submit({ proposals: [], reads: [1], applied: 0 });
+  other.control.submit({ proposals: [], reads: [1], applied: 0 });
   await other.hear({ ...answer, index: 5, context });
   expect(other.events.filter(({ type }) => type === 'read-ready')).toEqual([]);
 

@@ -101,7 +101,7 @@ export class EccNode {
     if (this.mainHangs) return;
     this.map = map;
     this.mapIndex = index;
-    void this.control.submit({ proposals: [], reads: [], applied: index });
+    this.control.submit({ proposals: [], reads: [], applied: index });
     this.say({ mapIndex: index });
   }
 

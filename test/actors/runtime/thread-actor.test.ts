@@ -45,6 +45,24 @@ async function rejection(promise: Promise<unknown>): Promise<DcacheError> {
   return error;
 }
 
+describe('what is told', () => {
+  test('keeps its place among calls, and is known to be taken before many wait', async () => {
+    const { actor, ref } = await start();
+    let taken = 0;
+    for (let i = 0; i < 20; i++) actor.tell('add', 1, () => taken++);
+    await expect(ref.add(1)).resolves.toBe(21);
+    await waitFor('all are known to be taken', () => taken === 20);
+    expect([actor.pendingMessages(), actor.pendingBytes()]).toEqual([0, 0]);
+  });
+
+  test('cannot be refused: that is a failure', async () => {
+    const { actor, failures } = await start();
+    actor.tell('refuse', undefined);
+    await waitFor('it has failed', () => failures.length === 1);
+    expect(failures[0]?.code).toBe('VALUE_TOO_LARGE');
+  });
+});
+
 describe('a message', () => {
   test('is answered with what its method returns, in the order of arrival', async () => {
     const { ref } = await start();

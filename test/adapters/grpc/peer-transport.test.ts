@@ -1,7 +1,10 @@
 /** Connections between nodes on real ports: greetings, streams, refusals, and what happens when they break. */
-import { afterEach, expect, test } from 'vitest';
+import { once } from 'node:events';
+import { type AddressInfo, connect, createServer } from 'node:net';
+import { afterEach, beforeEach, describe, onTestFinished, expect, test } from 'vitest';
 import type { ControlMessage } from '../../../src/actors/control/control-message.js';
 import type { ControlSender, JoinAnswer, PeerAddress, PeerHandler } from '../../../src/actors/control/ports.js';
+import { MARK } from '../../../src/adapters/data-link/frame.js';
 import type { PeerPauses } from '../../../src/adapters/grpc/peer-link.js';
 import { PeerServer } from '../../../src/adapters/grpc/peer-server.js';
 import { GrpcPeerTransport } from '../../../src/adapters/grpc/peer-transport.js';
@@ -14,6 +17,9 @@ import type { PeerMessage } from '../../../src/raft/messages.js';
 import { life } from '../../cluster/some-maps.js';
 import { speaker } from '../../cluster/some-members.js';
 import { waitFor } from '../../support/wait-for.js';
+
+/** That the nodes know. */
+let newestVersion: number;
 
 /** A node that only listens and talks. */
 class Peer implements PeerHandler {
@@ -61,7 +67,7 @@ class Peer implements PeerHandler {
 
   speaker(): Speaker {
     const { raftId, clusterVersion } = this;
-    return speaker(`n${raftId}`, { raftId, clusterVersion, incarnation: raftId });
+    return speaker(`n${raftId}`, { raftId, clusterVersion, newestVersion, incarnation: raftId });
   }
 
   admitSpeaker(): void {
@@ -123,6 +129,14 @@ async function connectedPair(): Promise<{ one: Peer; two: Peer; address: PeerAdd
   await connected(one);
   return { one, two, address };
 }
+
+describe.each([
+  ['links', 5],
+  ['the streams of earlier releases', 3],
+])('over %s', (_, version) => {
+beforeEach(() => {
+  newestVersion = version;
+});
 
 test('messages arrive, each stream in order', async () => {
   const { one, two } = await connectedPair();
@@ -344,4 +358,32 @@ test('a port in use is named, with the flag', async () => {
     code: 'PORT_IN_USE',
     message: `another process listens on ${controlAddress}; stop it, or choose another address with --control-listen`,
   });
+});
+});
+
+test.each([true, false])('links are used where they get through (%s), else streams', async (passesLinks) => {
+  newestVersion = 5;
+  const [one, two] = [new Peer(1, { firstMs: 1, longestMs: 4 }), new Peer(2)];
+  const address = await two.listen();
+  let bytesOfLinks = 0;
+  const proxy = createServer((socket) => {
+    socket.on('error', () => socket.destroy());
+    socket.once('data', (first) => {
+      if (first[0] === MARK && !passesLinks) return void socket.destroy();
+      if (first[0] === MARK) socket.on('data', ({ length }) => (bytesOfLinks += length));
+      const onward = connect(Number(address.controlAddress.split(':')[1]), '127.0.0.1');
+      onward.on('error', () => socket.destroy()).write(first);
+      socket.pipe(onward).pipe(socket);
+    });
+  }).listen(0, '127.0.0.1');
+  onTestFinished(() => void proxy.close());
+  await once(proxy, 'listening');
+  one.transport.setPeers([{ ...address, controlAddress: `127.0.0.1:${(proxy.address() as AddressInfo).port}` }]);
+  await connected(one);
+  // More than a frame takes.
+  const sent = [1, 2, 3].map((byte) => append(new Uint8Array(40_000).fill(byte)));
+  one.transport.send(sent);
+  await waitFor('all have arrived', () => two.received.length === 3);
+  expect(two.received).toEqual(sent);
+  expect(bytesOfLinks > 120_000).toBe(passesLinks);
 });

@@ -1,0 +1,32 @@
+/** Collects what goes into one frame after the other, on links whose payloads are lists that end with a zero. */
+import { ByteWriter } from '../../base/byte-writer.js';
+import { ByteSlab } from '../../base/bytes.js';
+import { FRAME_HEADER_BYTES, type FrameType, PAYLOAD_UNIT_BYTES, sealFrame } from './frame.js';
+
+/** Longer frames take the memory along that they were written in. */
+const LONGEST_COPIED_BYTES = 16 * 1024;
+
+export class FrameCollector {
+  readonly writer = new ByteWriter(LONGEST_COPIED_BYTES).skip(FRAME_HEADER_BYTES);
+  private readonly type: FrameType;
+  private readonly slab = new ByteSlab();
+
+  constructor(type: FrameType) {
+    this.type = type;
+  }
+
+  /** Of what has been added since the last frame. */
+  get bytes(): number {
+    return this.writer.length - FRAME_HEADER_BYTES;
+  }
+
+  /** The frame, which is the caller's. The next one begins. */
+  take(): Uint8Array {
+    const { writer } = this;
+    const { length } = writer.uint8(0).align(PAYLOAD_UNIT_BYTES);
+    const frame = length > LONGEST_COPIED_BYTES ? writer.finishView() : writer.moveTo(this.slab.take(length), 0);
+    sealFrame(this.type, frame);
+    writer.skip(FRAME_HEADER_BYTES);
+    return frame;
+  }
+}
