@@ -24,7 +24,7 @@ import { placesOf } from '../cluster/places.js';
 import type { ClusterView } from '../cluster/view.js';
 import { RefillPause } from '../recovery/refill-pause.js';
 import { mostPlaces } from '../replication/memory-reserve.js';
-import type { DataMessage } from '../replication/messages.js';
+import { type DataMessage, isRoutine } from '../replication/messages.js';
 import { NodeMemory } from '../replication/node-memory.js';
 import { TransferPace } from '../replication/transfer-pace.js';
 import { STANDARD_LAYOUT } from '../store/layout.js';
@@ -123,7 +123,7 @@ export class ShardStore implements DataPlane, DataLinkHandler {
 
   ask(request: KvRequest, timeoutMs: number, forwarded: boolean, caller: Caller): void {
     this.router.ask(request, timeoutMs, forwarded, caller);
-    if (this.router.requestsInFlight > 0) this.ticks.wake();
+    this.ticks.stir();
   }
 
   /** False while this node does not lead the partition. */
@@ -134,6 +134,7 @@ export class ShardStore implements DataPlane, DataLinkHandler {
     if (this.stopped) return true;
     try {
       service.execute(pending);
+      if (service.isWaiting) this.ticks.wake();
     } catch (error) {
       this.fail(error);
     }
@@ -269,8 +270,11 @@ export class ShardStore implements DataPlane, DataLinkHandler {
   // ------------------------------------------------------------------ data links
 
   onMessages(from: GroupMember, messages: readonly DataMessage[]): void {
-    this.ticks.wake();
-    for (const message of messages) if (message.type === 'append' && message.entries.length > 0) this.appends++;
+    this.ticks.stir();
+    for (const message of messages) {
+      if (!isRoutine(message)) this.ticks.wake();
+      if (message.type === 'append' && message.entries.length > 0) this.appends++;
+    }
     this.guarded(() => this.groups?.onMessages(from, messages));
   }
 
@@ -419,7 +423,7 @@ export class ShardStore implements DataPlane, DataLinkHandler {
 
   /** Nothing that could have to go on within a few milliseconds. */
   private get isAtRest(): boolean {
-    const isBusy = this.router.requestsInFlight > 0 || this.leaving.isLeaving || this.memory?.isShort === true;
+    const isBusy = this.groups?.isWaiting === true || this.leaving.isLeaving || this.memory?.isShort === true;
     return !isBusy && !this.isSomebodyLearning;
   }
 
@@ -434,6 +438,7 @@ export class ShardStore implements DataPlane, DataLinkHandler {
     const served = this.appends + this.readsAtOnce + this.router.requestsAccepted;
     const isServing = served > this.servedBefore || this.router.requestsInFlight > 0;
     this.servedBefore = served;
+    if (this.router.requestsInFlight > 0) this.ticks.stir();
     this.pace?.onTick({ lateMs, isServing }, this.parts.scheduler.nowMs());
     this.groups?.tick();
     // While somebody learns, a stream may break or become complete at any time, and the leader of the map waits for the news.

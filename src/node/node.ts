@@ -5,7 +5,12 @@
 import { randomInt } from 'node:crypto';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { ControlActor } from '../actors/control/control-actor.js';
-import { type ControlOptions, type ControlRequests, forAnotherThread, weighRequests } from '../actors/control/control-options.js';
+import {
+  type ControlOptions,
+  type ControlRequests,
+  forAnotherThread,
+  weighRequests,
+} from '../actors/control/control-options.js';
 import type { ControlEvent } from '../actors/control/events.js';
 import { newLeaseMemory } from '../actors/control/lease-memory.js';
 import type { DataPlane, EccReport } from '../actors/data/data-plane.js';

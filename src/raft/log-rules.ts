@@ -63,8 +63,8 @@ function checkSnapshot(
 ): Pick<LogExtent, 'base' | 'last' | 'snapshot'> & { readonly commit: number } {
   const { snapshot } = batch;
   if (snapshot === undefined) {
- return { base: extent.base, last: extent.last, snapshot: extent.snapshot, commit: extent.hardState.commit };
-}
+    return { base: extent.base, last: extent.last, snapshot: extent.snapshot, commit: extent.hardState.commit };
+  }
   const { index, term } = snapshot.metadata;
   assert(index > extent.hardState.commit, 'a received snapshot is ahead of the commit index');
   return { base: { index, term }, last: { index, term }, snapshot, commit: index };

@@ -230,3 +230,9 @@ export type Effect =
   | { readonly type: 'misdirected' }
   /** This node has become primary of a partition, serves it now, or does not any more. */
   | { readonly type: 'roles-changed' };
+
+/** Of a log that flows: nothing follows from it that waits for time. */
+export function isRoutine(message: DataMessage): boolean {
+  if (message.type === 'append') return message.askedBytes === 0;
+  return message.type === 'append-reply' && message.status === 'matched' && message.pressure === 'none';
+}

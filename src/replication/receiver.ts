@@ -295,7 +295,18 @@ export class Receiver {
     emit({
       type: 'send',
       to,
-      message: { type: 'append-reply', group, position, status, epoch, joinIndex, index, appliedIndex, freeBytes, pressure },
+      message: {
+        type: 'append-reply',
+        group,
+        position,
+        status,
+        epoch,
+        joinIndex,
+        index,
+        appliedIndex,
+        freeBytes,
+        pressure,
+      },
     });
   }
 

@@ -103,5 +103,8 @@ export function weighRequests({ proposals }: ControlRequests): number {
 /** Large entries change owner. */
 export function forAnotherThread(requests: ControlRequests): ControlRequests {
   if (weighRequests(requests) < HANDED_OVER_BYTES) return requests;
-  return handOver(requests, requests.proposals.map(({ data }) => data.buffer));
+  return handOver(
+    requests,
+    requests.proposals.map(({ data }) => data.buffer),
+  );
 }

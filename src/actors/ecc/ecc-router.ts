@@ -67,12 +67,13 @@ export class EccRouter extends RequestRouter<EccRouterParts> {
     const trouble = this.shortage ?? this.parts.troubles.worst;
     if (obstacle === undefined && trouble !== undefined) return trouble.message;
     const orphan = this.routes.find(({ primary }) => primary === undefined)?.name;
-    const serves = obstacle === undefined && shortageError(this.knowledge) === undefined && map.groups.length > 0;
+    const serves = obstacle === undefined && this.shortage === undefined && map.groups.length > 0;
     return serves && orphan === undefined ? undefined : noPrimaryError(this.knowledge, orphan).message;
   }
 
   get shortage(): DcacheError | undefined {
-    return shortageError(this.knowledge);
+    const { view } = this;
+    return view !== undefined && lacksNodes(view) ? noLeaderError(view, undefined) : undefined;
   }
 
   protected get unserved(): DcacheError {
@@ -226,11 +227,6 @@ export interface Knowledge {
   readonly map: ClusterMap;
   /** What keeps this node from taking part, if something does. */
   readonly obstacle: string | undefined;
-}
-
-/** What every request fails with while too few nodes are up; undefined while waiting is of use. */
-export function shortageError({ view }: Knowledge): DcacheError | undefined {
-  return view !== undefined && lacksNodes(view) ? noLeaderError(view, undefined) : undefined;
 }
 
 /** @param partition what was asked for, if it is known. Definitely not done, and worth another try. */

@@ -42,6 +42,8 @@ export interface LocalGroupsParts extends NodeParts {
 export class LocalGroups {
   private readonly parts: LocalGroupsParts;
   private readonly groups = new Map<number, LocalGroup>();
+  /** Of the partitions that this node leads. */
+  private services: readonly PartitionService[] = [];
   private readonly watch = new TransferWatch();
   private map: ClusterMap = EMPTY_MAP;
   readonly scrubber: Scrubber;
@@ -61,7 +63,7 @@ export class LocalGroups {
     this.parts = parts;
     this.reclaim = new MemoryReclaim(
       memory,
-      () => this.services(),
+      () => this.services,
       () => parts.scheduler.nowMs(),
     );
     this.slices = new Slices(scheduler);
@@ -80,7 +82,12 @@ export class LocalGroups {
 
   /** Partitions that this node leads. */
   get led(): number {
-    return [...this.services()].length;
+    return this.services.length;
+  }
+
+  /** Whether a request waits for something else than its commit. */
+  get isWaiting(): boolean {
+    return this.services.some(({ isWaiting }) => isWaiting);
   }
 
   private get owedSegments(): number {
@@ -100,12 +107,12 @@ export class LocalGroups {
 
   /** No value that this node leads is packed with a dictionary of a lower number (I21). */
   get packedFrom(): number {
-    return Math.min(Number.MAX_SAFE_INTEGER, ...[...this.services()].map(({ upkeep }) => upkeep.packedFrom));
+    return Math.min(Number.MAX_SAFE_INTEGER, ...this.services.map(({ upkeep }) => upkeep.packedFrom));
   }
 
   /** That this node may read. */
   get stores(): readonly SegmentStore[] {
-    return [...this.services()].flatMap(({ primary }) => (primary.serving ? primary.store : []));
+    return this.services.flatMap(({ primary }) => (primary.serving ? primary.store : []));
   }
 
   get transfers(): readonly TransferReport[] {
@@ -183,7 +190,9 @@ export class LocalGroups {
   private close(id: number): void {
     const left = this.groups.get(id);
     left?.close();
+    this.due = this.due.filter((group) => group !== left);
     this.groups.delete(id);
+    this.listServices();
   }
 
   letGo(group: number, epoch: number): void {
@@ -229,14 +238,14 @@ export class LocalGroups {
   tick(): void {
     this.pump();
     this.reclaim.step();
-    for (const service of this.services()) service.onProgress();
+    for (const service of this.services) service.onProgress();
     if (!this.stopped) this.scrubber.tick();
   }
 
   upkeep(): void {
     const streams = [...this.replicas()].flatMap((replica) => replica.transfers());
     this.watch.observe(streams, this.map, this.parts.scheduler.nowMs());
-    for (const service of this.services()) {
+    for (const service of this.services) {
       const { primary } = service;
       if (primary.serving) primary.store.cap.policy = this.parts.spec.memory.rules.policy;
       service.forgetSettled();
@@ -263,8 +272,8 @@ export class LocalGroups {
     for (const { recovery } of this.groups.values()) recovery.stop();
   }
 
-  private *services(): IterableIterator<PartitionService> {
-    for (const group of this.groups.values()) yield* group.led();
+  private listServices(): void {
+    this.services = [...this.groups.values()].flatMap((group) => [...group.led()]);
   }
 
   private pumpAllLater(): void {
@@ -274,17 +283,18 @@ export class LocalGroups {
   private pumpLater(group: LocalGroup | undefined): void {
     if (group === undefined || group.isDue) return;
     group.isDue = true;
-    if (this.due.push(group) > 1) return;
-    this.parts.scheduler.whenGathered(() => {
-      const { due } = this;
-      this.due = [];
-      for (const one of due) one.isDue = false;
-      this.pump(due.filter(({ id }) => this.groups.has(id)));
-    });
+    if (this.due.push(group) === 1) this.parts.scheduler.whenGathered(this.pumpDue);
   }
 
+  private readonly pumpDue = (): void => {
+    const { due } = this;
+    this.due = [];
+    for (const group of due) group.isDue = false;
+    this.pump(due);
+  };
+
   /** Lets the cores say what is to be done, and does it. What that leads to here is for the next turn. */
-  private pump(groups: Iterable<LocalGroup> = this.groups.values()): void {
+  private pump(groups: readonly LocalGroup[] = [...this.groups.values()]): void {
     if (this.stopped) return;
     const nowMs = this.parts.scheduler.nowMs();
     let rolesChanged = false;
@@ -294,7 +304,10 @@ export class LocalGroups {
       rolesChanged ||= result.rolesChanged;
       handedOver ||= result.handedOver;
     }
-    if (rolesChanged) this.parts.onRoles();
+    if (rolesChanged) {
+      this.listServices();
+      this.parts.onRoles();
+    }
     if (handedOver) this.parts.onHandedOver();
     if (this.reclaim.isUnderWay) this.reclaim.step();
   }

@@ -170,6 +170,11 @@ export class PartitionService {
     return this.requestCount;
   }
 
+  /** Whether a request waits for something else than its commit. */
+  get isWaiting(): boolean {
+    return this.waiting.length > 0;
+  }
+
   get primary(): LedPartition {
     return this.parts.primary;
   }

@@ -1,6 +1,6 @@
 /**
  * When the main thread of a node looks after what waits for time: every 10 ms, and at every fifth of these ticks after what may wait longer.
- * While there is nothing to do fifty of them are one, since to wake up is most of what an idle node costs.
+ * While requests only come and go five of them are one, and fifty while there is nothing to do: to wake up is most of what an idle node costs.
  */
 import { untilNext, type Scheduler } from '../runtime/scheduler.js';
 
@@ -26,7 +26,9 @@ export class Ticks {
   /** Since the last upkeep. */
   private ticks = 0;
   private ticksWithoutWork = 0;
-  private areRare = false;
+  private ticksWithoutRequests = 0;
+  /** How many the next one stands for. */
+  private together = 1;
   private stopped = false;
 
   constructor(parts: TicksParts) {
@@ -40,7 +42,13 @@ export class Ticks {
   /** There is something to do. */
   wake(): void {
     this.ticksWithoutWork = 0;
-    if (this.areRare && !this.stopped) this.next();
+    if (this.together > 1 && !this.stopped) this.next();
+  }
+
+  /** Requests come and go, and wait for nothing but other nodes. */
+  stir(): void {
+    this.ticksWithoutRequests = 0;
+    if (this.together === RARE_TICKS && !this.stopped) this.next();
   }
 
   stop(): void {
@@ -51,13 +59,15 @@ export class Ticks {
   private next(): void {
     const { scheduler } = this.parts;
     this.cancel(); // the next one is planned already if a tick has itself found something to do
-    this.areRare = this.ticksWithoutWork >= QUIET_TICKS && this.parts.isAtRest();
-    const ticks = this.areRare ? RARE_TICKS : 1;
+    const isCalm = this.ticksWithoutWork >= QUIET_TICKS && this.parts.isAtRest();
+    const ticks = !isCalm ? 1 : this.ticksWithoutRequests < QUIET_TICKS ? UPKEEP_TICKS : RARE_TICKS;
+    this.together = ticks;
     const nowMs = scheduler.nowMs();
-    const delayMs = this.areRare ? untilNext(ticks * TICK_MS, nowMs) : TICK_MS;
+    const delayMs = isCalm ? untilNext(ticks * TICK_MS, nowMs) : TICK_MS;
     const dueMs = nowMs + delayMs;
     this.cancel = scheduler.after(delayMs, () => {
       this.ticksWithoutWork += ticks;
+      this.ticksWithoutRequests += ticks;
       this.ticks += ticks;
       this.parts.onTick(scheduler.nowMs() - dueMs);
       if (this.ticks >= UPKEEP_TICKS) {

@@ -11,7 +11,15 @@ import { asDcacheError, DcacheError, isErrorCode, reasonOf } from '../../base/er
 import { LIMITS } from '../../base/limits.js';
 import type { ActorRef } from './actor.js';
 import { handedOver } from './hand-over.js';
-import { isThreadPost, type Reply, sharedEndpoint, type ThreadHost, type ThreadPost, type ThreadStart, type Told } from './thread-host.js';
+import {
+  isThreadPost,
+  type Reply,
+  sharedEndpoint,
+  type ThreadHost,
+  type ThreadPost,
+  type ThreadStart,
+  type Told,
+} from './thread-host.js';
 import { decodeError } from './wire-error.js';
 
 export interface ThreadActorParts<Options, Event> {

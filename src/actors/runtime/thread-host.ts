@@ -129,7 +129,10 @@ export function runActorThread<A extends object, Options, Event = never>(
       isAwaited = true;
       gathering.add(flush);
     };
-    expose(host, sharedEndpoint(port, (message): message is Told => Array.isArray(message), take));
+    expose(
+      host,
+      sharedEndpoint(port, (message): message is Told => Array.isArray(message), take),
+    );
     flush();
     post({ post: 'ready' });
   };

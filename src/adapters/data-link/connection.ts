@@ -2,8 +2,7 @@
  * One TCP connection with frames in both directions, the same at the end that made it and at the end that took it. Notices when
  * the other end is gone without a word, which a kernel takes minutes to tell.
  *
- * The end that made it can read into memory of its own, which is used again: Node gives every read of an accepted socket 64 KiB of fresh
- * memory, which costs ten times what reading does. So nodes make the connections over which they hear.
+ * The end that made it reads large payloads straight to where they stay. So nodes make the data links over which they hear.
  *
  * Frames wait here and not in the socket, which gets some at a time: a ping overtakes those that wait, and that the socket
  * keeps taking them is a sign of life while the other end has no reason to speak.
@@ -13,6 +12,7 @@ import { TLSSocket } from 'node:tls';
 import { gathering } from '../../actors/runtime/gathering.js';
 import { type Scheduler, untilNext } from '../../actors/runtime/scheduler.js';
 import { copyInto } from '../../base/bytes.js';
+import { readSocket } from '../socket-reads.js';
 import {
   checkPayload,
   emptyFrame,
@@ -98,7 +98,7 @@ export class Connection {
     if (typeof socket === 'function') this.socket = socket(this.reading());
     else {
       this.socket = socket;
-      socket.on('data', (piece) => gathering.read(this.onRead, piece));
+      readSocket(socket, { onBytes: this.onRead, onInbox: this.onRead });
     }
     this.socket.setNoDelay(true);
     this.socket.on('drain', () => {
@@ -218,12 +218,12 @@ export class Connection {
     };
   }
 
-  /** @param read the bytes, or how many have come to the reader's own memory */
-  private readonly onRead = (read: Uint8Array | number): void => {
+  /** @param read the bytes, up to `count`; or how many have come to the reader's own memory */
+  private readonly onRead = (read: Uint8Array | number, count?: number): void => {
     if (!this.open) return;
     this.lifeSigns++;
     try {
-      const all = typeof read === 'number' ? this.reader.onRead(read) : this.reader.take(read);
+      const all = typeof read === 'number' ? this.reader.onRead(read) : this.reader.take(read, count);
       const frames = all.filter(({ type }) => !this.answered(type));
       if (frames.length > 0 && this.listener.onFrames(frames)) this.reader.reuse();
     } catch (error) {
@@ -232,7 +232,7 @@ export class Connection {
       if (farewell === undefined) this.fail(error);
       else this.closeWith(farewell, error);
     }
-  }
+  };
 
   private answered(type: Frame['type']): boolean {
     // A socket that takes no pong is one whose other end does not read; it will be given up there.

@@ -108,7 +108,8 @@ export function readHeader(header: Uint8Array, maxPayloadBytes: number): FrameHe
 
 /** @throws LinkFault when the payload is not what was sent */
 export function checkPayload({ payloadCrc }: FrameHeader, payload: Uint8Array): void {
-  if (checksumOf(payload, 0, payload.length) !== payloadCrc) throw new LinkFault('checksum', 'the checksum of a frame is wrong');
+  if (checksumOf(payload, 0, payload.length) !== payloadCrc)
+    throw new LinkFault('checksum', 'the checksum of a frame is wrong');
 }
 
 /** Up to here the call of zlib costs more than its speed brings. */

@@ -48,7 +48,11 @@ export function* framesOf(
 }
 
 /** @param sizeBytes of all messages, at most maxDataFrameBytes unless there is one */
-export function frameOf(messages: readonly SizedMessage[], sizeBytes: number, buffers: FrameBuffers): Uint8Array<ArrayBuffer> {
+export function frameOf(
+  messages: readonly SizedMessage[],
+  sizeBytes: number,
+  buffers: FrameBuffers,
+): Uint8Array<ArrayBuffer> {
   const writer = new ByteWriter(buffers.take(FRAME_HEADER_BYTES + FRAMING_BYTES + sizeBytes));
   writer.skip(FRAME_HEADER_BYTES).varint(messages.length);
   for (const { message } of messages) writeDataMessage(writer, message);

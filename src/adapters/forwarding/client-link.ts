@@ -2,7 +2,12 @@
 import { parseAddress } from '../../base/address.js';
 import type { Caller, KvRequest } from '../../store/requests.js';
 import type { ConnectionTimings } from '../data-link/connection.js';
-import { type GuestGreeting, guestGreetingFrame, MAX_GUEST_GREETING_BYTES, readGuestGreeting } from '../data-link/greeting.js';
+import {
+  type GuestGreeting,
+  guestGreetingFrame,
+  MAX_GUEST_GREETING_BYTES,
+  readGuestGreeting,
+} from '../data-link/greeting.js';
 import { realScheduler } from '../real-timers.js';
 import type { Dialer } from '../security/dialer.js';
 import { AskingLink, type Introduction, type LinkEnd } from './asking-link.js';

@@ -9,6 +9,9 @@ import { ownerOf, type SlotOwners } from './slot-owners.js';
  * slots: those are served, since clients that care split them by themselves.
  */
 export function redirection(owners: SlotOwners, command: Command, args: readonly Buffer[]): string | undefined {
+  // Most requests are where they belong, which their first key shows.
+  const first = command.keys[0] === 1 ? args[0] : undefined;
+  if (first !== undefined && ownerOf(owners, slotOf(first)) === owners.self) return undefined;
   const [key, ...others] = keysAmong(command, args);
   if (key === undefined) return undefined;
   const slot = slotOf(key);

@@ -5,10 +5,11 @@
  * is not read further. A large value is read when the node has memory for it.
  */
 import type { Socket } from 'node:net';
-import { gathering } from '../../actors/runtime/gathering.js';
+import { copyInto } from '../../base/bytes.js';
 import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import { errorFields, type Logger } from '../../base/log.js';
+import { readSocket, type SocketReader } from '../socket-reads.js';
 import { whyAbsent } from './absent-commands.js';
 import { type Command, CommandError, roleOf } from './command.js';
 import { COMMANDS } from './command-table.js';
@@ -66,7 +67,7 @@ const SLOW_MS = 60_000;
 /** After the last answer, until a client that does not leave is cut off. */
 const LINGER_MS = 1_000;
 
-export class RedisConnection implements Holder {
+export class RedisConnection implements Holder, SocketReader {
   readonly client: RedisClient;
   private readonly socket: Socket;
   private readonly shared: SharedByConnections;
@@ -107,8 +108,7 @@ export class RedisConnection implements Holder {
     client.onWait = (waits) => this.onWait(waits);
     client.cutOff = () => this.cutOff();
     socket.setNoDelay(true);
-    const onData = this.onData.bind(this);
-    socket.on('data', (bytes) => gathering.read(onData, bytes));
+    readSocket(socket, this);
     socket.on('drain', () => this.advance());
     socket.on('end', () => {
       this.inputEnded = true;
@@ -248,7 +248,14 @@ export class RedisConnection implements Holder {
     return false;
   }
 
-  private onData(bytes: Buffer): void {
+  /** Arguments are views of what was read, for as long as their requests take. */
+  onInbox(inbox: Buffer, count: number): void {
+    const bytes = Buffer.allocUnsafe(count);
+    copyInto(bytes, 0, inbox, 0, count);
+    this.onBytes(bytes);
+  }
+
+  onBytes(bytes: Buffer): void {
     if (this.isEnding) return;
     this.parser.push(bytes);
     this.batch = { unanswered: 0 };

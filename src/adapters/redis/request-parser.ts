@@ -71,7 +71,8 @@ export class RequestParser {
   /** The next whole request; undefined: more bytes are needed. @throws ProtocolError */
   next(): RedisRequest | undefined {
     while (this.missing === 0) {
-      if (this.at === this.chunk.length) return undefined;
+      // An idle connection keeps nothing alive of the memory that reads share.
+      if (this.at === this.chunk.length) return void this.push(NO_BYTES);
       if (this.chunk[this.at] !== ARRAY) {
         const words = this.nextLine();
         if (words === undefined) return undefined;

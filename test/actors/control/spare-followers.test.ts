@@ -8,7 +8,10 @@ const term = 2;
 
 function append(to: number, first: number, last = first, bytes = 1): PeerMessage {
   const data = new Uint8Array(bytes);
-  const entries = Array.from({ length: last - first + 1 }, (_, i) => ({ term, index: first + i, type: 'normal', data }) as const);
+  const entries = Array.from(
+    { length: last - first + 1 },
+    (_, i) => ({ term, index: first + i, type: 'normal', data }) as const,
+  );
   return { type: 'append', to, from: 1, term, prevIndex: first - 1, prevTerm: term, entries, commit: last - 1 };
 }
 
@@ -23,7 +26,11 @@ let late: PeerMessage[];
 function begin(voters = [1, 2, 3]): void {
   scheduler = new VirtualScheduler();
   late = [];
-  spares = new SpareFollowers({ scheduler, quorum: () => ({ voters, votersOutgoing: [] }), send: (sent) => late.push(...sent) });
+  spares = new SpareFollowers({
+    scheduler,
+    quorum: () => ({ voters, votersOutgoing: [] }),
+    send: (sent) => late.push(...sent),
+  });
 }
 beforeEach(() => begin());
 
@@ -77,7 +84,7 @@ test.each<[string, PeerMessage]>([
 });
 
 test('whoever answers when, each follower is sent every entry once and in order', async () => {
-  const steps = fc.array(fc.constantFrom('entry', 'time', 2, 3), { maxLength: 40 });
+  const steps = fc.array(fc.constantFrom<'entry' | 'time' | number>('entry', 'time', 2, 3), { maxLength: 40 });
   await fc.assert(
     fc.asyncProperty(steps, async (all) => {
       begin();

@@ -44,6 +44,13 @@ test('work makes them frequent at once', async () => {
   expect((await within(100))[0]).toBe(10);
 });
 
+test('requests that wait for nothing bring upkeep back, and no ticks in between', async () => {
+  await scheduler.advance(500);
+  ticks.stir();
+  expect(await within(200)).toEqual([4, 4]);
+  expect(await within(800)).toEqual([2, 2]);
+});
+
 test('work that a tick itself finds makes them frequent, not double', async () => {
   await scheduler.advance(500);
   onTick = () => ticks.wake();

@@ -134,231 +134,231 @@ describe.each([
   ['links', 5],
   ['the streams of earlier releases', 3],
 ])('over %s', (_, version) => {
-beforeEach(() => {
-  newestVersion = version;
-});
-
-test('messages arrive, each stream in order', async () => {
-  const { one, two } = await connectedPair();
-  one.transport.send([heartbeat(1), append(Uint8Array.of(7)), heartbeat(2), append(Uint8Array.of(8))]);
-  await waitFor('all have arrived', () => two.received.length === 4);
-  const of = (type: string): PeerMessage[] => two.received.filter((message) => message.type === type);
-  expect(of('heartbeat')).toEqual([heartbeat(1), heartbeat(2)]);
-  expect(of('append')).toEqual([append(Uint8Array.of(7)), append(Uint8Array.of(8))]);
-});
-
-test('messages to somebody unknown, or not connected, are dropped: Raft sends again', async () => {
-  const { one, two } = await connectedPair();
-  one.transport.send([{ ...heartbeat(1), to: 9 }, heartbeat(2)]);
-  await waitFor('the other one has arrived', () => two.received.length === 1);
-  expect(two.received).toEqual([heartbeat(2)]);
-});
-
-const FULL_HEARTBEAT: Heartbeat = {
-  ...life(1),
-  zone: 'rack-7',
-  sequence: 3,
-  answeredIn: 2,
-  mapIndex: 9,
-  letGo: [{ group: 1, epoch: 2 }],
-  declarations: [{ group: 1, position: 0, epoch: 2, learner: life(2), joinIndex: 7 }],
-  brokenJoins: [{ group: 2, joinIndex: 8 }],
-  unacknowledged: [{ nodeId: life(3).nodeId, ageMs: 40 }],
-  lastIndexes: [{ group: 0, index: 2 ** 40 }],
-  freeBytes: 2 ** 35,
-  mostPlaces: 9,
-  loads: [{ group: 3, bytes: 2 ** 34, processor: 250_000 }],
-  packedFrom: 4,
-  leaving: true,
-  refillPaused: true,
-  damaged: [{ group: 3, epoch: 4 }],
-};
-const FULL_REPLY: HeartbeatReply = {
-  incarnation: life(1).incarnation,
-  sequence: 3,
-  term: 2,
-  leaseMs: 500,
-  exceptGroups: [],
-  mapIndex: 9,
-  letGo: [{ group: 1, epoch: 2 }],
-  handOver: [{ group: 2, epoch: 3 }],
-  leaveRefused: true,
-  troubles: [{ group: 1, epoch: 2, over: [life(1).nodeId], silent: [life(2).nodeId], isLost: true }],
-};
-
-test.each([1, 2])(
-  'in cluster version %i heartbeats and answers arrive whole, with the one who sent them',
-  async (version) => {
-    const { one, two } = await connectedPair();
-    one.clusterVersion = version;
-    const messages: ControlMessage[] = [
-      // Release 0.1.0 counts no places and loads, and knows neither zones nor dictionaries.
-      {
-        type: 'heartbeat',
-        heartbeat: {
-          ...FULL_HEARTBEAT,
-          ...(version === 1 ? { mostPlaces: 0, loads: [], packedFrom: 0, zone: '' } : {}),
-        },
-      },
-      { type: 'heartbeat-reply', reply: FULL_REPLY },
-    ];
-    for (const message of messages) one.transport.sendControl(2, message);
-    one.transport.send([heartbeat(1)]);
-    for (const message of messages) one.transport.sendControl(9, message);
-    await waitFor('they have arrived', () => two.control.length === 2 && two.received.length === 1);
-    expect(two.control.map(({ message }) => message)).toEqual(messages);
-    expect(two.control[0]?.from).toMatchObject({ nodeId: 'n1', raftId: 1 });
-  },
-);
-
-test.each([1, 2])(
-  'in cluster version %i a heartbeat that cannot be read ends the stream, with the reason',
-  async (version) => {
-    const { one, two } = await connectedPair();
-    one.clusterVersion = version;
-    one.transport.sendControl(2, { type: 'heartbeat', heartbeat: { ...FULL_HEARTBEAT, nodeId: 'no id' as NodeId } });
-    await waitFor('the refusal has arrived', () => one.refusals.length === 1);
-    expect(one.refusals).toEqual(['n2: unreadable message: not a node id']);
-    expect(two.control).toEqual([]);
-  },
-);
-
-test('a peer that is somebody else than expected is not connected to', async () => {
-  const [one, two] = [new Peer(1), new Peer(2)];
-  const address = await two.listen();
-  one.transport.setPeers([{ ...address, raftId: 3 }]);
-  await waitFor('the attempt has failed', () => one.unreachable.includes(3));
-  one.transport.send([{ ...heartbeat(1), to: 3 }]);
-  expect([one.connections, one.refusals, two.received]).toEqual([0, [], []]);
-});
-
-test('the refusal of a peer is told once, however often it is tried', async () => {
-  const [one, two] = [new Peer(1), new Peer(2)];
-  two.refuses = new DcacheError('WRONG_CLUSTER', 'n1 belongs elsewhere');
-  one.transport.setPeers([await two.listen()]);
-  await waitFor('it was tried three times', () => one.unreachable.length >= 3);
-  expect(one.refusals).toEqual(['n2: n1 belongs elsewhere']);
-  expect(one.transport.connected().size).toBe(0);
-
-  two.refuses = undefined;
-  await connected(one);
-});
-
-test('a peer that was listened to, and is not any more, is told with its next message', async () => {
-  const { one, two } = await connectedPair();
-  one.transport.send([heartbeat(1)]);
-  await waitFor('the first message has arrived', () => two.received.length === 1);
-  two.refuses = new DcacheError('NOT_A_MEMBER', 'n1 was removed');
-  one.transport.send([heartbeat(2)]);
-  await waitFor('the refusal has arrived', () => one.refusals.length === 1);
-  expect(one.refusals).toEqual(['n2: n1 was removed']);
-  expect(two.received).toEqual([heartbeat(1)]);
-});
-
-test('a connection that broke is told, and made again when the peer is back', async () => {
-  const { one, two, address } = await connectedPair();
-  await two.stopListening();
-  await waitFor('it is noticed', () => one.unreachable.includes(2));
-  expect(one.transport.connected().size).toBe(0);
-
-  await two.listen(address.controlAddress);
-  await connected(one);
-  one.transport.send([heartbeat(5)]);
-  await waitFor('a message arrives', () => two.received.length === 1);
-  expect(one.refusals).toEqual([]);
-});
-
-/** One that would wait for a minute before it connects to the other, which is not there, again; and where it listens itself. */
-async function patient(): Promise<{ one: Peer; two: Peer; here: string; there: string }> {
-  const [one, two] = [new Peer(1, { firstMs: 60_000, longestMs: 60_000 }), new Peer(2)];
-  const [{ controlAddress: here }, address] = [await one.listen(), await two.listen()];
-  await two.stopListening();
-  one.transport.setPeers([address]);
-  await waitFor('the attempt has failed', () => one.unreachable.length === 1);
-  return { one, two, here, there: address.controlAddress };
-}
-
-test('a peer that greets is connected to at once, however long the pause would be', async () => {
-  const { one, two, here, there } = await patient();
-  await two.listen(there);
-  await two.transport.hello(here, 5_000);
-  await connected(one);
-});
-
-test('greetings of one life of a peer cut one pause short, not every one', async () => {
-  const { one, two, here } = await patient();
-  for (let i = 0; i < 5; i++) await two.transport.hello(here, 5_000);
-  await waitFor('another attempt has failed', () => one.unreachable.length >= 2);
-  for (let i = 0; i < 5; i++) await two.transport.hello(here, 5_000);
-  expect(one.unreachable).toEqual([2, 2]);
-});
-
-test('a greeting that is refused cuts nothing short', async () => {
-  const { one, two, here, there } = await patient();
-  one.refuses = new DcacheError('NOT_A_MEMBER', 'n2 was removed');
-  await two.listen(there);
-  await expect(two.transport.hello(here, 5_000)).rejects.toMatchObject({ code: 'NOT_A_MEMBER' });
-  expect([one.connections, one.unreachable.length]).toEqual([0, 1]);
-});
-
-test('a peer that is taken off the list is not talked to any more', async () => {
-  const { one, two } = await connectedPair();
-  one.transport.setPeers([]);
-  one.transport.send([heartbeat(1)]);
-  expect(one.transport.connected().size).toBe(0);
-  expect(two.received).toEqual([]);
-  expect(one.unreachable).toEqual([]);
-});
-
-test('a peer that has moved is connected to where it is now', async () => {
-  const { one, address } = await connectedPair();
-  const moved = new Peer(2);
-  const now = await moved.listen();
-  expect(now.controlAddress).not.toBe(address.controlAddress);
-  one.transport.setPeers([now]);
-  await connected(one);
-  one.transport.send([heartbeat(1)]);
-  await waitFor('it arrives there', () => moved.received.length === 1);
-});
-
-test('a greeting tells who is there', async () => {
-  const [one, two] = [new Peer(1), new Peer(2)];
-  const { controlAddress } = await two.listen();
-  expect(await one.transport.hello(controlAddress, 5_000)).toMatchObject({ nodeId: 'n2', raftId: 2 });
-});
-
-test('a greeting that is refused brings the reason', async () => {
-  const [one, two] = [new Peer(1), new Peer(2)];
-  two.refuses = new DcacheError('CONFIG_INVALID', 'different lists');
-  const { controlAddress } = await two.listen();
-  const greeting = one.transport.hello(controlAddress, 5_000);
-  await expect(greeting).rejects.toMatchObject({ code: 'CONFIG_INVALID', message: 'different lists' });
-});
-
-test('nobody there is no refusal', async () => {
-  const [one, two] = [new Peer(1), new Peer(2)];
-  const { controlAddress } = await two.listen();
-  await two.stopListening();
-  await expect(one.transport.hello(controlAddress, 2_000)).rejects.toMatchObject({ code: 'UNREACHABLE' });
-});
-
-test('a join request is answered with where the leader is', async () => {
-  const [one, two] = [new Peer(1), new Peer(2)];
-  two.joinAnswer = { type: 'ask-leader', controlAddress: '10.0.0.1:7201' };
-  const { controlAddress } = await two.listen();
-  expect(await one.transport.join(controlAddress, false, 5_000)).toEqual(two.joinAnswer);
-  expect(await one.transport.join(controlAddress, true, 5_000)).toEqual(two.joinAnswer);
-  expect(two.joinsToReplace).toEqual([false, true]);
-});
-
-test('a port in use is named, with the flag', async () => {
-  const [one, two] = [new Peer(1), new Peer(2)];
-  const { controlAddress } = await two.listen();
-  await expect(one.listen(controlAddress)).rejects.toMatchObject({
-    code: 'PORT_IN_USE',
-    message: `another process listens on ${controlAddress}; stop it, or choose another address with --control-listen`,
+  beforeEach(() => {
+    newestVersion = version;
   });
-});
+
+  test('messages arrive, each stream in order', async () => {
+    const { one, two } = await connectedPair();
+    one.transport.send([heartbeat(1), append(Uint8Array.of(7)), heartbeat(2), append(Uint8Array.of(8))]);
+    await waitFor('all have arrived', () => two.received.length === 4);
+    const of = (type: string): PeerMessage[] => two.received.filter((message) => message.type === type);
+    expect(of('heartbeat')).toEqual([heartbeat(1), heartbeat(2)]);
+    expect(of('append')).toEqual([append(Uint8Array.of(7)), append(Uint8Array.of(8))]);
+  });
+
+  test('messages to somebody unknown, or not connected, are dropped: Raft sends again', async () => {
+    const { one, two } = await connectedPair();
+    one.transport.send([{ ...heartbeat(1), to: 9 }, heartbeat(2)]);
+    await waitFor('the other one has arrived', () => two.received.length === 1);
+    expect(two.received).toEqual([heartbeat(2)]);
+  });
+
+  const FULL_HEARTBEAT: Heartbeat = {
+    ...life(1),
+    zone: 'rack-7',
+    sequence: 3,
+    answeredIn: 2,
+    mapIndex: 9,
+    letGo: [{ group: 1, epoch: 2 }],
+    declarations: [{ group: 1, position: 0, epoch: 2, learner: life(2), joinIndex: 7 }],
+    brokenJoins: [{ group: 2, joinIndex: 8 }],
+    unacknowledged: [{ nodeId: life(3).nodeId, ageMs: 40 }],
+    lastIndexes: [{ group: 0, index: 2 ** 40 }],
+    freeBytes: 2 ** 35,
+    mostPlaces: 9,
+    loads: [{ group: 3, bytes: 2 ** 34, processor: 250_000 }],
+    packedFrom: 4,
+    leaving: true,
+    refillPaused: true,
+    damaged: [{ group: 3, epoch: 4 }],
+  };
+  const FULL_REPLY: HeartbeatReply = {
+    incarnation: life(1).incarnation,
+    sequence: 3,
+    term: 2,
+    leaseMs: 500,
+    exceptGroups: [],
+    mapIndex: 9,
+    letGo: [{ group: 1, epoch: 2 }],
+    handOver: [{ group: 2, epoch: 3 }],
+    leaveRefused: true,
+    troubles: [{ group: 1, epoch: 2, over: [life(1).nodeId], silent: [life(2).nodeId], isLost: true }],
+  };
+
+  test.each([1, 2])(
+    'in cluster version %i heartbeats and answers arrive whole, with the one who sent them',
+    async (version) => {
+      const { one, two } = await connectedPair();
+      one.clusterVersion = version;
+      const messages: ControlMessage[] = [
+        // Release 0.1.0 counts no places and loads, and knows neither zones nor dictionaries.
+        {
+          type: 'heartbeat',
+          heartbeat: {
+            ...FULL_HEARTBEAT,
+            ...(version === 1 ? { mostPlaces: 0, loads: [], packedFrom: 0, zone: '' } : {}),
+          },
+        },
+        { type: 'heartbeat-reply', reply: FULL_REPLY },
+      ];
+      for (const message of messages) one.transport.sendControl(2, message);
+      one.transport.send([heartbeat(1)]);
+      for (const message of messages) one.transport.sendControl(9, message);
+      await waitFor('they have arrived', () => two.control.length === 2 && two.received.length === 1);
+      expect(two.control.map(({ message }) => message)).toEqual(messages);
+      expect(two.control[0]?.from).toMatchObject({ nodeId: 'n1', raftId: 1 });
+    },
+  );
+
+  test.each([1, 2])(
+    'in cluster version %i a heartbeat that cannot be read ends the stream, with the reason',
+    async (version) => {
+      const { one, two } = await connectedPair();
+      one.clusterVersion = version;
+      one.transport.sendControl(2, { type: 'heartbeat', heartbeat: { ...FULL_HEARTBEAT, nodeId: 'no id' as NodeId } });
+      await waitFor('the refusal has arrived', () => one.refusals.length === 1);
+      expect(one.refusals).toEqual(['n2: unreadable message: not a node id']);
+      expect(two.control).toEqual([]);
+    },
+  );
+
+  test('a peer that is somebody else than expected is not connected to', async () => {
+    const [one, two] = [new Peer(1), new Peer(2)];
+    const address = await two.listen();
+    one.transport.setPeers([{ ...address, raftId: 3 }]);
+    await waitFor('the attempt has failed', () => one.unreachable.includes(3));
+    one.transport.send([{ ...heartbeat(1), to: 3 }]);
+    expect([one.connections, one.refusals, two.received]).toEqual([0, [], []]);
+  });
+
+  test('the refusal of a peer is told once, however often it is tried', async () => {
+    const [one, two] = [new Peer(1), new Peer(2)];
+    two.refuses = new DcacheError('WRONG_CLUSTER', 'n1 belongs elsewhere');
+    one.transport.setPeers([await two.listen()]);
+    await waitFor('it was tried three times', () => one.unreachable.length >= 3);
+    expect(one.refusals).toEqual(['n2: n1 belongs elsewhere']);
+    expect(one.transport.connected().size).toBe(0);
+
+    two.refuses = undefined;
+    await connected(one);
+  });
+
+  test('a peer that was listened to, and is not any more, is told with its next message', async () => {
+    const { one, two } = await connectedPair();
+    one.transport.send([heartbeat(1)]);
+    await waitFor('the first message has arrived', () => two.received.length === 1);
+    two.refuses = new DcacheError('NOT_A_MEMBER', 'n1 was removed');
+    one.transport.send([heartbeat(2)]);
+    await waitFor('the refusal has arrived', () => one.refusals.length === 1);
+    expect(one.refusals).toEqual(['n2: n1 was removed']);
+    expect(two.received).toEqual([heartbeat(1)]);
+  });
+
+  test('a connection that broke is told, and made again when the peer is back', async () => {
+    const { one, two, address } = await connectedPair();
+    await two.stopListening();
+    await waitFor('it is noticed', () => one.unreachable.includes(2));
+    expect(one.transport.connected().size).toBe(0);
+
+    await two.listen(address.controlAddress);
+    await connected(one);
+    one.transport.send([heartbeat(5)]);
+    await waitFor('a message arrives', () => two.received.length === 1);
+    expect(one.refusals).toEqual([]);
+  });
+
+  /** One that would wait for a minute before it connects to the other, which is not there, again; and where it listens itself. */
+  async function patient(): Promise<{ one: Peer; two: Peer; here: string; there: string }> {
+    const [one, two] = [new Peer(1, { firstMs: 60_000, longestMs: 60_000 }), new Peer(2)];
+    const [{ controlAddress: here }, address] = [await one.listen(), await two.listen()];
+    await two.stopListening();
+    one.transport.setPeers([address]);
+    await waitFor('the attempt has failed', () => one.unreachable.length === 1);
+    return { one, two, here, there: address.controlAddress };
+  }
+
+  test('a peer that greets is connected to at once, however long the pause would be', async () => {
+    const { one, two, here, there } = await patient();
+    await two.listen(there);
+    await two.transport.hello(here, 5_000);
+    await connected(one);
+  });
+
+  test('greetings of one life of a peer cut one pause short, not every one', async () => {
+    const { one, two, here } = await patient();
+    for (let i = 0; i < 5; i++) await two.transport.hello(here, 5_000);
+    await waitFor('another attempt has failed', () => one.unreachable.length >= 2);
+    for (let i = 0; i < 5; i++) await two.transport.hello(here, 5_000);
+    expect(one.unreachable).toEqual([2, 2]);
+  });
+
+  test('a greeting that is refused cuts nothing short', async () => {
+    const { one, two, here, there } = await patient();
+    one.refuses = new DcacheError('NOT_A_MEMBER', 'n2 was removed');
+    await two.listen(there);
+    await expect(two.transport.hello(here, 5_000)).rejects.toMatchObject({ code: 'NOT_A_MEMBER' });
+    expect([one.connections, one.unreachable.length]).toEqual([0, 1]);
+  });
+
+  test('a peer that is taken off the list is not talked to any more', async () => {
+    const { one, two } = await connectedPair();
+    one.transport.setPeers([]);
+    one.transport.send([heartbeat(1)]);
+    expect(one.transport.connected().size).toBe(0);
+    expect(two.received).toEqual([]);
+    expect(one.unreachable).toEqual([]);
+  });
+
+  test('a peer that has moved is connected to where it is now', async () => {
+    const { one, address } = await connectedPair();
+    const moved = new Peer(2);
+    const now = await moved.listen();
+    expect(now.controlAddress).not.toBe(address.controlAddress);
+    one.transport.setPeers([now]);
+    await connected(one);
+    one.transport.send([heartbeat(1)]);
+    await waitFor('it arrives there', () => moved.received.length === 1);
+  });
+
+  test('a greeting tells who is there', async () => {
+    const [one, two] = [new Peer(1), new Peer(2)];
+    const { controlAddress } = await two.listen();
+    expect(await one.transport.hello(controlAddress, 5_000)).toMatchObject({ nodeId: 'n2', raftId: 2 });
+  });
+
+  test('a greeting that is refused brings the reason', async () => {
+    const [one, two] = [new Peer(1), new Peer(2)];
+    two.refuses = new DcacheError('CONFIG_INVALID', 'different lists');
+    const { controlAddress } = await two.listen();
+    const greeting = one.transport.hello(controlAddress, 5_000);
+    await expect(greeting).rejects.toMatchObject({ code: 'CONFIG_INVALID', message: 'different lists' });
+  });
+
+  test('nobody there is no refusal', async () => {
+    const [one, two] = [new Peer(1), new Peer(2)];
+    const { controlAddress } = await two.listen();
+    await two.stopListening();
+    await expect(one.transport.hello(controlAddress, 2_000)).rejects.toMatchObject({ code: 'UNREACHABLE' });
+  });
+
+  test('a join request is answered with where the leader is', async () => {
+    const [one, two] = [new Peer(1), new Peer(2)];
+    two.joinAnswer = { type: 'ask-leader', controlAddress: '10.0.0.1:7201' };
+    const { controlAddress } = await two.listen();
+    expect(await one.transport.join(controlAddress, false, 5_000)).toEqual(two.joinAnswer);
+    expect(await one.transport.join(controlAddress, true, 5_000)).toEqual(two.joinAnswer);
+    expect(two.joinsToReplace).toEqual([false, true]);
+  });
+
+  test('a port in use is named, with the flag', async () => {
+    const [one, two] = [new Peer(1), new Peer(2)];
+    const { controlAddress } = await two.listen();
+    await expect(one.listen(controlAddress)).rejects.toMatchObject({
+      code: 'PORT_IN_USE',
+      message: `another process listens on ${controlAddress}; stop it, or choose another address with --control-listen`,
+    });
+  });
 });
 
 test.each([true, false])('links are used where they get through (%s), else streams', async (passesLinks) => {
