@@ -28,7 +28,18 @@ export class RaftPlane implements NodePlane, DataPlane {
   private readonly compression: Compression;
   private readonly kvStore: SegmentKvStore;
 
-  constructor({ config, logger, metrics, speaker, control, submit, security, scripts, watch, onFailure }: NodePlaneParts) {
+  constructor({
+    config,
+    logger,
+    metrics,
+    speaker,
+    control,
+    submit,
+    security,
+    scripts,
+    watch,
+    onFailure,
+  }: NodePlaneParts) {
     this.forwarder = new LinkForwarder({
       self: { clusterId: () => this.currentView?.clusterId ?? '', clientAddress: speaker.clientAddress },
       logger: logger.child('forwarder'),

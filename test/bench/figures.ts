@@ -4,7 +4,12 @@
  * in a pipeline, and the processor time of all nodes for each. Whoever is not installed is left out. Systems take turns within each round. Linux only. Options:
  *
  *   --rounds=5 --ms=1000       of each client with each kind of load
+ *   --mode=raft                three nodes of raft mode, and Redis with `appendfsync always`
+ *   --beside=FOLDER            another build of dcache as well: a built clone, or an installed package
+ *   --loads=1,8,64,16          some of them; 16: the pipelines
  */
+import { resolve } from 'node:path';
+import { pathToFileURL } from 'node:url';
 import { parseArgs } from 'node:util';
 import { Cluster, Redis } from 'ioredis';
 import { cpuSecondsOf } from '../../src/bench/measure/proc.js';
@@ -15,9 +20,20 @@ import { redisVersion, startRedisServers } from '../../src/bench/rivals/redis.js
 import type { Contender } from '../../src/bench/rivals/rival.js';
 import { describeMachine } from '../../src/bench/run/machine.js';
 import { untilStopped } from '../../src/bench/run/stop-signals.js';
-import { bufferCodec, DcacheClient } from '../../src/index.js';
+import * as ownLibrary from '../../src/index.js';
 import { startDcache } from './redis/systems.js';
 
+const { values: flags } = parseArgs({
+  options: {
+    rounds: { type: 'string', default: '5' },
+    ms: { type: 'string', default: '1000' },
+    mode: { type: 'string', default: 'ecc' },
+    beside: { type: 'string' },
+    loads: { type: 'string', default: '1,8,64,16' },
+  },
+});
+const MODE = flags.mode === 'raft' ? 'raft' : 'ecc';
+const ON_DISK = ['--appendonly', 'yes', '--appendfsync', 'always'];
 const KEYS = 10_000;
 const VALUE = Buffer.alloc(100, 'v');
 const PIPELINE = 16;
@@ -47,7 +63,7 @@ const LOADS: readonly Load[] = [
   { name: '8 in flight', lanes: 8, depth: 1 },
   { name: '64 in flight', lanes: 64, depth: 1 },
   { name: `pipelines of ${PIPELINE}`, lanes: 1, depth: PIPELINE },
-];
+].filter(({ lanes, depth }) => flags.loads.split(',').includes(String(lanes * depth)));
 
 interface Lap {
   readonly perSecond: number;
@@ -114,34 +130,43 @@ function byContender(contender: Contender): Way {
   };
 }
 
-/** All that are installed; `opened` has what is to be closed, whatever happens. */
-async function open(signal: AbortSignal, opened: (() => Promise<unknown>)[]): Promise<Way[]> {
-  const dcache = await startDcache('ecc');
+/** @param folder of another build, whose library is taken as well */
+async function openDcache(name: string, opened: (() => Promise<unknown>)[], folder?: string): Promise<Way[]> {
+  const dcache = await startDcache(MODE, undefined, folder && resolve(folder, 'bin/dcache'));
+  const { bufferCodec, DcacheClient } = folder
+    ? ((await import(pathToFileURL(resolve(folder, 'dist/index.js')).href)) as typeof ownLibrary)
+    : ownLibrary;
   opened.push(() => dcache.stop());
   const { cluster, pids } = dcache;
   const library = new DcacheClient({ endpoints: cluster.endpoints, codec: bufferCodec });
   const each = (work: (key: string) => Promise<unknown>) => (keys: readonly string[]) => Promise.all(keys.map(work));
   const clusterPort = Number(cluster.planOf('n1').redisCluster.split(':')[1]);
-  const ways: Way[] = [
+  return [
     {
-      name: 'dcache, its library',
+      name: `${name}, its library`,
       pids,
       set: each((key) => library.set(key, VALUE)),
       get: each((key) => library.get(key)),
       close: () => library.close(),
     },
-    byRedisClient('dcache, ioredis', pids, new Redis(dcache.doors[0]?.port ?? 0)),
-    byRedisClient('dcache, ioredis Cluster', pids, new Cluster([{ host: '127.0.0.1', port: clusterPort }])),
+    byRedisClient(`${name}, ioredis`, pids, new Redis(dcache.doors[0]?.port ?? 0)),
+    byRedisClient(`${name}, ioredis Cluster`, pids, new Cluster([{ host: '127.0.0.1', port: clusterPort }])),
   ];
+}
+
+/** All that are installed; `opened` has what is to be closed, whatever happens. */
+async function open(signal: AbortSignal, opened: (() => Promise<unknown>)[]): Promise<Way[]> {
+  const ways = await openDcache('dcache', opened);
+  if (flags.beside !== undefined) ways.push(...(await openDcache('other build', opened, flags.beside)));
   if (redisVersion() !== undefined) {
     for (const replicas of [0, 1]) {
-      const servers = await startRedisServers(replicas, signal);
+      const servers = await startRedisServers(replicas, signal, undefined, MODE === 'raft' ? ON_DISK : []);
       opened.push(() => servers.stop());
       const name = replicas === 0 ? 'Redis, ioredis' : 'Redis with WAIT 1, ioredis';
       ways.push(byRedisClient(name, servers.pids, new Redis(servers.ports[0] ?? 0), replicas));
     }
   }
-  if (memcachedVersion() !== undefined) ways.push(byContender(await startMemcached(signal)));
+  if (MODE === 'ecc' && memcachedVersion() !== undefined) ways.push(byContender(await startMemcached(signal)));
   if (etcdVersion() !== undefined) ways.push(byContender(await EtcdCluster.start(3, signal)));
   opened.unshift(...ways.map((way) => () => way.close()));
   return ways;
@@ -172,8 +197,11 @@ async function measure(signal: AbortSignal, rounds: number, ms: number): Promise
     for (const way of ways) {
       process.stderr.write(`warming up ${way.name}\n`);
       for (let from = 0; from < KEYS; from += 100) await way.set(keys.slice(from, from + 100));
-      for (const operation of ['set', 'get'] as const)
-        await run(way, operation, { name: '', lanes: 16, depth: 1 }, WARM_UP_MS);
+      const warmUpMs = /^(dcache|other build)/.test(way.name) ? WARM_UP_MS : WARM_UP_MS / 10;
+      for (const lanes of [16, 1]) {
+        await run(way, 'set', { name: '', lanes, depth: 1 }, warmUpMs);
+        await run(way, 'get', { name: '', lanes, depth: 1 }, warmUpMs / 3);
+      }
     }
     const laps = new Map<string, Lap[]>();
     for (let round = 1; round <= rounds; round++) {
@@ -194,9 +222,6 @@ async function measure(signal: AbortSignal, rounds: number, ms: number): Promise
   }
 }
 
-const { values: flags } = parseArgs({
-  options: { rounds: { type: 'string', default: '5' }, ms: { type: 'string', default: '1000' } },
-});
 const [rounds, ms] = [Number(flags.rounds), Number(flags.ms)];
 if (!(Number.isInteger(rounds) && rounds > 0 && ms > 0)) throw new RangeError('--rounds and --ms are numbers from 1');
 const tables = await untilStopped((signal) => measure(signal, rounds, ms));
@@ -206,6 +231,6 @@ process.stdout.write(`
 ${tables}
 
 Requests a second of one program on one connection, and processor time of all nodes for each in µs: medians of ${rounds} rounds of ${ms} ms.
-dcache: three nodes, RS(2,1). ${cpus} x ${cpuModel} for systems and program, load ${loadAverage.toFixed(1)}, Node ${node}; ${versions.join('; ')}.
+dcache: three nodes, ${MODE === 'ecc' ? 'RS(2,1)' : 'raft mode'}. ${cpus} x ${cpuModel} for systems and program, load ${loadAverage.toFixed(1)}, Node ${node}; ${versions.join('; ')}.
 `);
 process.exit();

@@ -49,7 +49,7 @@ export class SendingEnd implements Lane, ConnectionListener {
   readonly made: Promise<void>;
   onBroken: (cause: string) => void = () => undefined;
   private readonly connection: Connection;
-  private readonly frames = new FrameCollector('messages');
+  private readonly frames = new ControlFrames('messages');
   private onMade: () => void = () => undefined;
 
   constructor(address: Address, speaker: Speaker, dialer: Dialer) {
@@ -75,12 +75,12 @@ export class SendingEnd implements Lane, ConnectionListener {
 
   send(message: PeerMessage): void {
     this.makeRoom();
-    writePeerMessage(this.frames.writer.uint8(RAFT), message);
+    this.frames.add(message);
   }
 
   sendControl(message: ControlMessage): void {
     this.makeRoom();
-    this.frames.writer.uint8(CONTROL).lengthAndBytes(wire.ControlMessage.encode(writeControlMessage(message)).finish());
+    this.frames.addControl(message);
   }
 
   close(): void {
@@ -171,6 +171,16 @@ export class HearingEnd implements ConnectionListener {
     if (messages.length > 0) handler.onPeerMessages(messages);
     for (const message of control) handler.onControl(senderOf(speaker), message);
     return messages.some(hasViews);
+  }
+}
+
+export class ControlFrames extends FrameCollector {
+  add(message: PeerMessage): void {
+    writePeerMessage(this.writer.uint8(RAFT), message);
+  }
+
+  addControl(message: ControlMessage): void {
+    this.writer.uint8(CONTROL).lengthAndBytes(wire.ControlMessage.encode(writeControlMessage(message)).finish());
   }
 }
 

@@ -83,7 +83,7 @@ export async function startRedis(replicas: number, connections: number, signal: 
   };
 }
 
-/** Processes of Redis, alone or a primary with replicas. Nothing is written to disk: no snapshots, no append-only file. */
+/** Processes of Redis, alone or a primary with replicas. Nothing is written to disk unless that is asked for: no snapshots, no append-only file. */
 export interface RedisServers {
   /** Of 127.0.0.1, the primary's first. */
   readonly ports: readonly number[];
@@ -110,8 +110,13 @@ export interface TlsFiles {
   readonly ca: string;
 }
 
-/** Resolves when all replicas follow. @param replicas 0: the primary alone. @param tls the servers speak nothing else then */
-export async function startRedisServers(replicas: number, signal: AbortSignal, tls?: TlsFiles): Promise<RedisServers> {
+/** Resolves when all replicas follow. @param replicas 0: the primary alone. @param tls the servers speak nothing else then. @param ofPrimary further flags */
+export async function startRedisServers(
+  replicas: number,
+  signal: AbortSignal,
+  tls?: TlsFiles,
+  ofPrimary: readonly string[] = [],
+): Promise<RedisServers> {
   const { Redis } = await import('ioredis');
   const folder = makeTemporaryFolder('redis');
   const ports = await freePorts(1 + replicas);
@@ -120,7 +125,7 @@ export async function startRedisServers(replicas: number, signal: AbortSignal, t
     const door =
       tls === undefined ? ['--port', String(port)] : ['--port', '0', '--tls-port', String(port), ...flagsOf(tls)];
     const place = [...door, '--bind', '127.0.0.1', '--dir', folder];
-    const role = port === primaryPort ? [] : ['--replicaof', '127.0.0.1', String(primaryPort)];
+    const role = port === primaryPort ? ofPrimary : ['--replicaof', '127.0.0.1', String(primaryPort)];
     const command = ['redis-server', ...place, ...MEMORY_ONLY, ...role];
     return new NodeProcess(`redis on ${port}`, command, join(folder, `${port}.log`));
   });

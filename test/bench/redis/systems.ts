@@ -49,9 +49,11 @@ export interface DcacheSystem extends System {
   readonly cluster: ProcessCluster;
 }
 
-export async function startDcache(mode: Mode, tls?: TlsFiles): Promise<DcacheSystem> {
+/** @param program `bin/dcache` of another build */
+export async function startDcache(mode: Mode, tls?: TlsFiles, program?: string): Promise<DcacheSystem> {
   const shape = mode === 'ecc' ? eccShape(RS_2_1) : raftShape(RS_2_1);
   const cluster = new ProcessCluster(shape);
+  if (program !== undefined) cluster.programOf = () => program;
   // For an end in a hurry, such as a second Ctrl-C.
   process.once('exit', () => rmSync(cluster.folder, { recursive: true, force: true, maxRetries: 5 }));
   const ports = await freePorts(shape.nodes);

@@ -36,11 +36,15 @@ import { decodeFrame, encodeFrame } from '../../../src/adapters/lmdb/journal-fra
 import { encodeEntry, entryKey } from '../../../src/adapters/lmdb/records.js';
 import { concatBytes } from '../../../src/base/bytes.js';
 import { crc32c } from '../../../src/base/crc32c.js';
-import { life, node } from '../../cluster/some-maps.js';
+import { life, node, someHeartbeat } from '../../cluster/some-maps.js';
+import { controlFrameIn, ControlFrames } from '../../../src/adapters/grpc/control-link.js';
+import { MalformedBytes } from '../../../src/base/byte-reader.js';
+import type { PeerMessage } from '../../../src/raft/messages.js';
 import { someAnswer, someAskedRequest } from '../../adapters/forwarding/some-answers.js';
 import { CLUSTER } from '../../cluster/some-members.js';
 import { entriesOf } from '../../raft/raft-log-contract.js';
 import { ANY_DATA_MESSAGE } from '../../support/data-message-arbitraries.js';
+import { PEER_MESSAGES } from '../../support/peer-message-arbitraries.js';
 import type { Target } from '../target.js';
 
 const isFault = (error: unknown): boolean => error instanceof LinkFault;
@@ -191,6 +195,20 @@ export const FRAME_TARGETS: readonly Target[] = [
     specimens: someFrame.map(payloadOf),
     read: readMessages,
     isRefusal: isFault,
+  },
+  {
+    name: 'control link',
+    group: 'frames',
+    specimens: fc
+      .tuple(fc.oneof(...Object.values<fc.Arbitrary<PeerMessage>>(PEER_MESSAGES)), someHeartbeat)
+      .map(([message, heartbeat]) => {
+        const frames = new ControlFrames('messages');
+        frames.add(message);
+        frames.addControl({ type: 'heartbeat', heartbeat });
+        return payloadOf(frames.take());
+      }),
+    read: (payload) => void controlFrameIn(payload),
+    isRefusal: (error) => error instanceof MalformedBytes,
   },
   {
     name: 'forwarded requests',
