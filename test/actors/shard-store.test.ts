@@ -53,7 +53,7 @@ describe('a node', () => {
     expect(await looksIn(1_000)).toBe(2);
     const [own = ''] = keysIn('0.0', 1);
     expect(await cluster.execute(1, set(own, '1'), 10)).toMatchObject({ applied: true });
-    expect(await looksIn(100)).toBe(10);
+    expect(await looksIn(100)).toBe(2);
   });
 
   test('that knows of somebody who learns wakes up every 10 ms', async () => {

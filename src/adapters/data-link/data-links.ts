@@ -34,6 +34,9 @@ import { InboundLink, type LinkParts, type LinkTimings, type OnForwarding } from
 import { LinkRecord } from './link-record.js';
 import { FrameBuffers, frameOf, framesOf, sized, type SizedMessage, SMALLEST_REUSED_BYTES } from './message-frames.js';
 
+/** More does not wait for the end of the turn: whoever hears takes a frame in one piece. */
+const GATHERED_BYTES = 128 * 1024;
+
 export interface DataLinksOptions {
   /** host:port to listen on; loopback and any free port if left out. */
   readonly listen?: string;
@@ -256,7 +259,8 @@ class OutboundLink {
     }
     this.outbox.push(waiting);
     this.outboxBytes += waiting.sizeBytes;
-    if (this.outbox.length === 1) this.parts.scheduler.whenGathered(this.flush);
+    if (this.outboxBytes >= GATHERED_BYTES) this.flush();
+    else if (this.outbox.length === 1) this.parts.scheduler.whenGathered(this.flush);
   }
 
   close(): void {

@@ -80,7 +80,6 @@ test('what comes in fast leaves every turn of the event loop to others as well',
   setImmediate(nextTurn);
   for (let index = 1; index <= count; index++) {
     a.links.send(b.self.nodeId, append(index, new Uint8Array(200 * 1024)));
-    await Promise.resolve(); // a frame of its own
   }
   await waitFor('all have arrived', () => b.received.length === count);
   expect(Math.max(...perTurn)).toBeLessThanOrEqual(2);

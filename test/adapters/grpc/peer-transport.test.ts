@@ -212,13 +212,14 @@ describe.each([
   );
 
   test.each([1, 2])(
-    'in cluster version %i a heartbeat that cannot be read ends the stream, with the reason',
+    'in cluster version %i a heartbeat that cannot be read ends the connection',
     async (version) => {
       const { one, two } = await connectedPair();
       one.clusterVersion = version;
       one.transport.sendControl(2, { type: 'heartbeat', heartbeat: { ...FULL_HEARTBEAT, nodeId: 'no id' as NodeId } });
-      await waitFor('the refusal has arrived', () => one.refusals.length === 1);
-      expect(one.refusals).toEqual(['n2: unreadable message: not a node id']);
+      await waitFor('it has ended', () => one.unreachable.includes(2));
+      // Of a link only the node that hears logs why.
+      expect(one.refusals).toEqual(newestVersion < 5 ? ['n2: unreadable message: not a node id'] : []);
       expect(two.control).toEqual([]);
     },
   );

@@ -204,7 +204,9 @@ export const FRAME_TARGETS: readonly Target[] = [
       .map(([message, heartbeat]) => {
         const frames = new ControlFrames('messages');
         frames.add(message);
-        frames.addControl({ type: 'heartbeat', heartbeat });
+        // Their groups are beyond 32 bits.
+        const lists = { letGo: [], declarations: [], brokenJoins: [], lastIndexes: [], damaged: [] };
+        frames.addControl({ type: 'heartbeat', heartbeat: { ...heartbeat, ...lists } });
         return payloadOf(frames.take());
       }),
     read: (payload) => void controlFrameIn(payload),
