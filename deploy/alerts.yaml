@@ -69,6 +69,12 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} has less than 5% of its --max-memory left'
           runbook: docs/alerts.md#dcachememoryalmostfull
+      - alert: DcacheDiskTooSmall
+        expr: dcache_disk_bytes{of="needed"} > ignoring(of) dcache_disk_bytes{of="free"}
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.instance }} has no room to write its values when it is stopped'
+          runbook: docs/alerts.md#dcachedisktoosmall
       - alert: DcacheDamagedShards
         expr: increase(dcache_scrubbed_shards_total{finding="unmended"}[1h]) > 0
         labels: { severity: warning }

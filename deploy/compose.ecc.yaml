@@ -2,7 +2,7 @@
 #
 #     docker compose -f deploy/compose.ecc.yaml up --build --detach --no-recreate
 #
-# Without --no-recreate, `up` stops all nodes at once after a change, and the cache is empty. docs/upgrade.md says how to change them.
+# Without --no-recreate, `up` stops all nodes at once after a change, and nobody is served until they are back. docs/upgrade.md says how to change them one by one.
 
 x-node: &node
   image: dcache

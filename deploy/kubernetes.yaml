@@ -135,4 +135,5 @@ spec:
       spec:
         accessModes: [ReadWriteOnce]
         resources:
-          requests: { storage: 1Gi }
+          # DCACHE_MAX_MEMORY, which a node writes when it is stopped, and the Raft log.
+          requests: { storage: 2Gi }

@@ -227,6 +227,12 @@ function inShort(command: MapCommand): LogFields {
         survivors: command.survivors.map(({ nodeId }) => nodeId).join(' '),
         emptied: command.beginners.map(({ nodeId }) => nodeId).join(' '),
       };
+    case 'resume':
+      return {
+        change: command.type,
+        group: command.group,
+        nodes: command.successions.map(({ member }) => member.nodeId).join(' '),
+      };
     case 'replace-holder':
       return { change: command.type, group: command.group, holder: command.holder, node: command.by };
     case 'renew':

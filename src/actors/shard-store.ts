@@ -8,7 +8,7 @@
  * The map decides everything here. It is applied to the groups first, then a lease that came with it may be used, then requests
  * are routed by it; and only then the control side is told that it is applied.
  */
-import { assertNever } from '../base/assert.js';
+import { assert, assertNever } from '../base/assert.js';
 import { ByteSlab } from '../base/bytes.js';
 import { asDcacheError, DcacheError } from '../base/errors.js';
 import type { NodeId } from '../base/ids.js';
@@ -23,6 +23,7 @@ import {
 import { placesOf } from '../cluster/places.js';
 import type { ClusterView } from '../cluster/view.js';
 import { RefillPause } from '../recovery/refill-pause.js';
+import type { GroupImage } from '../replication/group-image.js';
 import { mostPlaces } from '../replication/memory-reserve.js';
 import { type DataMessage, isRoutine } from '../replication/messages.js';
 import { NodeMemory } from '../replication/node-memory.js';
@@ -30,16 +31,15 @@ import { TransferPace } from '../replication/transfer-pace.js';
 import { STANDARD_LAYOUT } from '../store/layout.js';
 import type { Caller, GetReply, GetRequest, KvRequest } from '../store/requests.js';
 import type { SegmentStore } from '../store/segment-store.js';
-import { SlabPool } from '../store/slab-pool.js';
 import { Compression } from './compression/compression.js';
 import type { PackedTotals } from './compression/packed-writes.js';
 import type { ControlEvent } from './control/events.js';
 import { LeaseReader } from './control/lease-memory.js';
 import type { DataPlane, DataStats, EccMemory, EccReport, ScrubRun } from './data/data-plane.js';
 import type { PendingRequest } from './data/request-router.js';
-import { Reporter, reportOf } from './ecc/data-report.js';
-import { statsOf } from './ecc/data-report.js';
+import { Reporter, reportOf, statsOf } from './ecc/data-report.js';
 import { EccRouter } from './ecc/ecc-router.js';
+import { Inheritance } from './ecc/inheritance.js';
 import { Leave } from './ecc/leave.js';
 import { LoadMeter } from './ecc/load-meter.js';
 import { LocalGroups } from './ecc/local-groups.js';
@@ -75,7 +75,10 @@ export class ShardStore implements DataPlane, DataLinkHandler {
   private readonly ticks: Ticks;
   /** For values that are on their way out. */
   private readonly slab = new ByteSlab();
+  private readonly inheritance: Inheritance;
+  private halting = false;
   private stopped = false;
+  private hasFailed = false;
 
   /** While there are no groups: what it has room for. */
   private readonly mostPlacesAtFirst: number;
@@ -83,6 +86,7 @@ export class ShardStore implements DataPlane, DataLinkHandler {
   constructor(parts: ShardStoreParts) {
     const { self, scheduler, forwarder, readGrant, files, logger } = parts;
     this.parts = parts;
+    this.inheritance = parts.inheritance ?? new Inheritance(self, () => undefined);
     const { code, memoryRules, layout = STANDARD_LAYOUT } = parts;
     this.mostPlacesAtFirst = mostPlaces(memoryRules.maxBytes, { ...code, layout });
     this.lease = new LeaseReader({ readGrant, nowMs: () => scheduler.nowMs() });
@@ -175,6 +179,8 @@ export class ShardStore implements DataPlane, DataLinkHandler {
   }
 
   drain(): Promise<void> {
+    this.halting = true;
+    this.guarded(() => this.report());
     return this.router.drain();
   }
 
@@ -186,6 +192,14 @@ export class ShardStore implements DataPlane, DataLinkHandler {
     this.mapLog.stop();
     this.groups?.stop();
     this.router.stop();
+  }
+
+  /** After `stop`, once: all that the next life of this node could go on with, in the order of the groups. Nothing of a core that has failed. */
+  bequeath(): readonly GroupImage[] {
+    assert(this.stopped, 'an image is cut after the last acknowledgement');
+    if (this.hasFailed) return [];
+    const images = [...this.inheritance.passOn(), ...(this.groups?.bequeath(this.appliedIndex) ?? [])];
+    return images.sort((a, b) => a.group - b.group);
   }
 
   scrub(): ScrubRun {
@@ -202,7 +216,9 @@ export class ShardStore implements DataPlane, DataLinkHandler {
   }
 
   get notServing(): string | undefined {
-    return this.router.notServing;
+    const { notServing } = this.router;
+    if (notServing !== undefined || this.inheritance.isSettled) return notServing;
+    return 'the node has read its values from its disk, and waits for the others';
   }
 
   get shortage(): DcacheError | undefined {
@@ -347,8 +363,8 @@ export class ShardStore implements DataPlane, DataLinkHandler {
     if (hasChanged) {
       this.memory?.onPlaces(placesOf(map, this.parts.self.nodeId));
       this.maybeOpenGroups();
-      this.groups?.onMap(map);
     }
+    if (hasChanged || !this.inheritance.isSettled) this.groups?.onMap(map, index);
     // Not before: groups take their roles one after the other, and a report in between must not count for this map.
     this.mapLog.onMap(index);
     // What this node has led until now may need what is dropped since.
@@ -372,7 +388,7 @@ export class ShardStore implements DataPlane, DataLinkHandler {
     const { k, m } = this.map;
     const { codec, pool } = this.parts.openCoding(k, m);
     const shape = { k, m, layout: this.parts.layout ?? STANDARD_LAYOUT, places: placesOf(this.map, self.nodeId) };
-    const memory = new NodeMemory(new SlabPool(), memoryRules, shape);
+    const memory = new NodeMemory(this.inheritance.pool, memoryRules, shape);
     this.memory = memory;
     const backlogBytes = (to: NodeId): number => this.links?.backlogBytes(to) ?? 0;
     const pace = new TransferPace({ bytesPerSecond: this.parts.recoveryRate, backlogBytes });
@@ -385,6 +401,7 @@ export class ShardStore implements DataPlane, DataLinkHandler {
       scripts: this.parts.scripts,
       watch: this.parts.watch,
       ...(newReplica === undefined ? {} : { newReplica }),
+      inheritance: this.inheritance,
       pool,
       links: { send: (to, message) => this.links?.send(to, message) },
       lease: this.lease,
@@ -403,7 +420,7 @@ export class ShardStore implements DataPlane, DataLinkHandler {
       onRoles: () => this.router.onRoles(),
       onHandedOver: () => this.report(),
     });
-    this.groups.onMap(this.map);
+    this.groups.onMap(this.map, this.appliedIndex);
   }
 
   private connectPeers(): void {
@@ -463,8 +480,8 @@ export class ShardStore implements DataPlane, DataLinkHandler {
     const damaged = this.groups?.damaged ?? [];
     const { loads } = this.meter;
     const packedFrom = this.groups?.packedFrom ?? 0;
-    const leaving = this.leaving.isLeaving;
-    const node = { mapIndex, packedFrom, freeBytes, mostPlaces, loads, leaving, refillPaused, damaged };
+    const life = { leaving: this.leaving.isLeaving, halting: this.halting, resumes: this.inheritance.lives };
+    const node = { mapIndex, packedFrom, freeBytes, mostPlaces, loads, refillPaused, damaged, ...life };
     this.reporter.onReport(reportOf(this.groups?.replicas() ?? [], node, nowMs), nowMs);
   }
 
@@ -506,7 +523,7 @@ export class ShardStore implements DataPlane, DataLinkHandler {
   }
 
   private fail(error: unknown): void {
-    this.stopped = true;
+    this.stopped = this.hasFailed = true;
     this.ticks.stop();
     this.parts.onFailure(asDcacheError(error));
   }

@@ -143,6 +143,12 @@ export const METRICS = {
     help: 'Bytes of sealed segments that learners fed by this node do not have yet.',
     labels: [],
   },
+  disk: {
+    type: 'gauge',
+    name: 'dcache_disk_bytes',
+    help: 'ecc mode: room on its disk that the node needs for its values when it is stopped (needed), and that it has (free).',
+    labels: ['of'],
+  },
   candidateBytes: {
     type: 'gauge',
     name: 'dcache_candidate_bytes',

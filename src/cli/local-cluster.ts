@@ -5,6 +5,7 @@ import { fetchClusterReport } from '../adapters/grpc/cluster-client.js';
 import type { ClusterReport } from '../service/cluster-report.js';
 import { parseAddress } from '../base/address.js';
 import { quoted } from '../base/shell-words.js';
+import { READS_VALUES } from '../service/status/sentences.js';
 import { typedBy } from '../service/status/typed-commands.js';
 import { dialerOfEnvironment } from './credentials.js';
 import { DcacheError } from '../base/errors.js';
@@ -118,7 +119,7 @@ function startNodeProcess(
 
 /** All nodes up and a leader elected. Rejects as soon as a node has ended. */
 async function untilServing(running: readonly SupervisedNode[], basePort: number): Promise<ClusterReport> {
-  const deadline = performance.now() + START_TIMEOUT_MS;
+  let deadline = performance.now() + START_TIMEOUT_MS;
   const someExit = Promise.race(
     running.map(async ({ nodeId, logFile, exited }) => ({ nodeId, logFile, how: await exited })),
   );
@@ -131,6 +132,9 @@ async function untilServing(running: readonly SupervisedNode[], basePort: number
       );
     }
     if (outcome !== undefined && isServing(outcome, running)) return outcome;
+    // Gigabytes take their time.
+    if (outcome?.nodes.some(({ notServing }) => notServing === READS_VALUES) === true)
+      deadline = performance.now() + START_TIMEOUT_MS;
     if (performance.now() > deadline) {
       throw new DcacheError(
         'NO_LEADER',
@@ -191,10 +195,11 @@ async function stopAll(running: readonly SupervisedNode[]): Promise<void> {
   await Promise.all(running.map(({ exited }) => exited));
 }
 
-const AFTERWARDS: Readonly<Record<Mode, string>> = {
-  raft: 'Ctrl-C stops all nodes; what was acknowledged is there when they are started again.',
-  ecc: 'Ctrl-C stops all nodes, and their memory is gone with them: started again, the cluster begins empty.',
-};
+function afterwards(nodes: ClusterReport['nodes']): string {
+  return nodes.some(({ ecc }) => ecc?.persistence?.persist === 'off')
+    ? 'Ctrl-C stops all nodes, and their memory is gone with them: started again, the cluster begins empty.'
+    : 'Ctrl-C stops all nodes; what was acknowledged is there when they are started again.';
+}
 
 function nextSteps({ nodes }: ClusterReport, running: readonly SupervisedNode[], shape: Shape): string {
   const { mode, code } = shape;
@@ -230,7 +235,7 @@ function nextSteps({ nodes }: ClusterReport, running: readonly SupervisedNode[],
       : [
           `See what it does: ${tlsWords() === '' ? 'http' : 'https'}://${metrics.httpAddress}/, or \`${program} top\`.`,
         ]),
-    AFTERWARDS[mode],
+    afterwards(nodes),
   ];
   return typedBy({ program, flags: `${basePortFlag(shape.basePort)}${tlsFlag()}` }, lines.join('\n'));
 }

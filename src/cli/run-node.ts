@@ -22,7 +22,7 @@ import { STOP_SIGNALS } from '../adapters/terminal.js';
 const HEAP_GROWTH_PERCENT = 200;
 
 /**
- * Resolves when the node has been stopped: by a signal, or because it was asked to restart, which its supervisor sees to. Rejects when
+ * Resolves when the node has been stopped: by a signal, by `cluster stop`, or because it was asked to restart, which its supervisor sees to. Rejects when
  * it cannot start or fails.
  */
 export async function runNode(options: NodeOptions, say: (line: string) => void): Promise<'stopped' | 'to-restart'> {
@@ -31,9 +31,9 @@ export async function runNode(options: NodeOptions, say: (line: string) => void)
   const failed = new Promise<never>((_, reject) => {
     onFailed = reject;
   });
-  let onRestartAsked: () => void = () => undefined;
-  const restartAsked = new Promise<'to-restart'>((resolve) => {
-    onRestartAsked = () => resolve('to-restart');
+  let onAsked: (what: 'to-restart' | 'stopped') => void = () => undefined;
+  const asked = new Promise<'to-restart' | 'stopped'>((resolve) => {
+    onAsked = resolve;
   });
   failed.catch(() => undefined); // it is awaited below; until then a rejection is not an orphan
   const narrate = new Narrator(say);
@@ -43,7 +43,9 @@ export async function runNode(options: NodeOptions, say: (line: string) => void)
       onView: (view: ClusterView, ecc: EccReport | undefined) => narrate.view(view, ecc),
       onObstacle: (message: string | undefined) => narrate.obstacle(message),
       onFailure: onFailed,
-      ...(options.supervised === true ? { onRestartAsked } : {}),
+      onProgress: say,
+      onStopAsked: () => onAsked('stopped'),
+      ...(options.supervised === true ? { onRestartAsked: () => onAsked('to-restart') } : {}),
     };
     const { node, closeLog } = await startNode(options, listener, programName());
     try {
@@ -51,11 +53,12 @@ export async function runNode(options: NodeOptions, say: (line: string) => void)
       say(`${nodeId} listens on ${clientListen}, data in ${dataFolder}`);
       if (node.redisAddress !== '') say(`${nodeId} serves Redis clients on ${node.redisAddress}`);
       narrate.begin(node.config.ecc);
-      const why = await Promise.race([stopSignal.received, restartAsked, failed]);
+      const why = await Promise.race([stopSignal.received, asked, failed]);
+      const withAll = why === 'stopped';
       const patience =
         node.config.ecc === undefined ? '' : ' once others have what it holds; a second signal ends it at once';
-      say(`${nodeId} is stopping${patience}`);
-      await node.stop();
+      say(`${nodeId} is stopping${withAll ? ' with the whole cluster' : patience}`);
+      await node.stop(withAll);
       say(`${nodeId} has stopped`);
       return why ?? 'stopped';
     } finally {

@@ -3,7 +3,9 @@ import type { ClusterReport, NodeReport } from '../service/cluster-report.js';
 import { presentBytes, presentTime } from '../base/amounts.js';
 import {
   obstacles,
+  MORE_DISK,
   recoveryLines,
+  smallDisks,
   savingSentence,
   summary,
   versionSentence,
@@ -21,7 +23,8 @@ const FIRST = ['node', 'role', 'keys', 'bytes', 'uptime', 'pid', 'client'];
 export function statusTable(report: ClusterReport, room = Infinity): string {
   const { nodes, map } = report;
   const table = map === undefined ? fittingTable(COLUMNS, nodes.map(row), FIRST, room) : eccTable(nodes, map, room);
-  const lines = [...obstacles(report), ...recoveryLines(nodes), ...waitingPlaces(report)];
+  const disks = smallDisks(report).map((lack) => `${lack}; ${MORE_DISK}`);
+  const lines = [...obstacles(report), ...recoveryLines(nodes), ...waitingPlaces(report), ...disks];
   const paragraphs = [table, lines.join('\n'), summary(report), savingSentence(report), versionSentence(report)];
   return paragraphs.filter((paragraph) => paragraph !== '').join('\n\n');
 }

@@ -21,7 +21,7 @@ import {
   sameMember,
 } from './cluster-map.js';
 import { checkCode } from './code-layout.js';
-import type { AttributedDeclaration, MapCommand } from './map-commands.js';
+import { type AttributedDeclaration, type MapCommand, SPARED } from './map-commands.js';
 
 /** How far a version floor is raised at a time: 16 million writes of one partition. */
 export const FLOOR_STEP = 2 ** 24;
@@ -45,6 +45,8 @@ export function applyMapCommand(map: ClusterMap, command: MapCommand, raftIndex:
       return changeGroup(map, command, (group) => remove(group, command, map.k));
     case 'renew':
       return changeGroup(map, command, (group) => renew(group, command, map.k));
+    case 'resume':
+      return changeGroup(map, command, (group) => resume(group, command, map.k));
     case 'join':
       return changeGroup(map, command, (group) => join(group, command, raftIndex));
     case 'begin-move':
@@ -116,6 +118,17 @@ function remove(group: Group, { epoch, member }: CommandOf<'remove'>, k: number)
 function renew(group: Group, { epoch }: CommandOf<'renew'>, k: number): Group {
   const isOfAnotherEpoch = epoch !== group.epoch;
   return isOfAnotherEpoch ? group : reconfigure(group, k, {});
+}
+
+function resume(group: Group, { epoch, successions }: CommandOf<'resume'>, k: number): Group {
+  const isOfAnotherEpoch = epoch !== group.epoch;
+  if (isOfAnotherEpoch) return group;
+  const namesAStranger = !successions.every(({ member }) => group.inSync.some((other) => sameMember(other, member)));
+  if (namesAStranger) return group;
+  const inSync = group.inSync.map(({ nodeId, incarnation }) => {
+    return { nodeId, incarnation: successions.find(({ member }) => member.nodeId === nodeId)?.heir ?? incarnation };
+  });
+  return reconfigure(group, k, { inSync });
 }
 
 function join(group: Group, { epoch, member, replaces }: CommandOf<'join'>, raftIndex: number): Group {
@@ -216,25 +229,28 @@ function raiseFloor(group: Group, { versionFloor }: CommandOf<'raise-floor'>): G
 
 function coldStart(map: ClusterMap, { epochs, members }: CommandOf<'cold-start'>): ClusterMap {
   const { k, groups } = map;
-  const isOfOtherEpochs = epochs.length !== groups.length || groups.some(({ id, epoch }) => epochs[id] !== epoch);
+  const emptied = groups.filter(({ id }) => epochs[id] !== SPARED);
+  const isOfOtherEpochs = epochs.length !== groups.length || emptied.some(({ id, epoch }) => epochs[id] !== epoch);
   if (isOfOtherEpochs) return map;
   const namesANodeTwice = repeats(members.map(({ nodeId }) => nodeId));
   if (namesANodeTwice) return map;
   const somebodyMayReturn = !groups.every((group) => isSucceeded(group, members));
   if (somebodyMayReturn) return map;
-  const startsWithTooFew = groups.some(({ holders }) => holders.filter((id) => isNamed(members, id)).length < k);
+  const startsWithTooFew = emptied.some(({ holders }) => holders.filter((id) => isNamed(members, id)).length < k);
   if (startsWithTooFew) return map;
   return {
     ...map,
     groups: groups.map((group) =>
-      reconfigure(group, k, {
-        inSync: members,
-        joining: [],
-        lossGeneration: group.lossGeneration + 1,
-        loss: graver(group.loss, 'began-empty'),
-        logStarts: filled(k, group.versionFloor),
-        versionFloor: Math.min(group.versionFloor + FLOOR_STEP, MAX_VERSION_FLOOR),
-      }),
+      epochs[group.id] === SPARED
+        ? group
+        : reconfigure(group, k, {
+            inSync: members,
+            joining: [],
+            lossGeneration: group.lossGeneration + 1,
+            loss: graver(group.loss, 'began-empty'),
+            logStarts: filled(k, group.versionFloor),
+            versionFloor: Math.min(group.versionFloor + FLOOR_STEP, MAX_VERSION_FLOOR),
+          }),
     ),
   };
 }

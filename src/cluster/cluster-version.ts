@@ -29,7 +29,7 @@ export const CLUSTER_VERSIONS = [
     version: 5,
     release: '0.3.0',
     switchesOn:
-      'databases 1 to 15 of Redis clients; sets, sorted sets, lists and streams; collections of any size, which end and are renamed by their heads; scripts in batches, and in turns; lines of clients that wait; which events of keys are published; channels of users; plain links between control threads',
+      'databases 1 to 15 of Redis clients; sets, sorted sets, lists and streams; collections of any size, which end and are renamed by their heads; scripts in batches, and in turns; lines of clients that wait; which events of keys are published; channels of users; plain links between control threads; lives that go on from a disk',
   },
 ] as const satisfies readonly ClusterVersion[];
 
@@ -57,6 +57,8 @@ export const KEEPS_LARGE_CLUSTER_VERSION = 4;
 export const DATABASES_CLUSTER_VERSION = 5;
 /** From here on the list of nodes may say which events of keys are published, and users may have channels of their own. */
 export const CHANNELS_CLUSTER_VERSION = 5;
+/** From here on a process may go on with the life of one that was stopped (resume-plan.ts). */
+export const RESUME_CLUSTER_VERSION = 5;
 export const NEWEST_CLUSTER_VERSION: number = Math.max(...CLUSTER_VERSIONS.map(({ version }) => version));
 
 export function releaseOf(clusterVersion: number): string {

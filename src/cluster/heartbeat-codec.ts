@@ -65,6 +65,8 @@ export function decodeHeartbeat(bytes: Uint8Array): Heartbeat {
     mostPlaces: 0,
     loads: [],
     packedFrom: 0,
+    halting: false,
+    resumes: [],
     leaving: readFlag(reader, 'leaving'),
     answeredIn: reader.varint(),
     refillPaused: readFlag(reader, 'refillPaused'),

@@ -30,6 +30,12 @@ export interface PlaceLoad {
   readonly processor: number;
 }
 
+/** An earlier life of a node, of which all that it held of a group has been read from the disk. */
+export interface SavedLife {
+  readonly group: number;
+  readonly incarnation: number;
+}
+
 /** The main thread's part of a heartbeat: renewed every few milliseconds and whenever something in it changes. */
 export interface DataReport {
   /** Raft index up to which the main thread has applied the map. */
@@ -51,6 +57,10 @@ export interface DataReport {
   readonly loads: readonly PlaceLoad[];
   /** The node is about to stop: to be taken out of its groups, one after the other, and not to be taken in again. */
   readonly leaving: boolean;
+  /** It takes no more requests and is about to end, in sync or not. */
+  readonly halting: boolean;
+  /** Lives that it could go on with (resume-plan.ts). Told from its first heartbeat on. */
+  readonly resumes: readonly SavedLife[];
   /** Its memory could not hold its part of a group: not to be taken in as a learner for a while. */
   readonly refillPaused: boolean;
   /** Groups of which this node leads something that nobody who is in sync can decode, though no member is gone. */
@@ -69,6 +79,8 @@ export const EMPTY_REPORT: DataReport = {
   mostPlaces: 0,
   loads: [],
   leaving: false,
+  halting: false,
+  resumes: [],
   refillPaused: false,
   damaged: [],
 };
@@ -110,20 +122,17 @@ export interface HeartbeatReply {
 }
 
 /** Whether no change of the map can be due for what it says. */
-export function asksForNothing({
-  letGo,
-  declarations,
-  brokenJoins,
-  leaving,
-  refillPaused,
-  damaged,
-}: DataReport): boolean {
-  return !leaving && !refillPaused && [letGo, declarations, brokenJoins, damaged].every(({ length }) => length === 0);
+export function asksForNothing(report: DataReport): boolean {
+  return requestsOf(report).every((request) => request === false || (request !== true && request.length === 0));
 }
 
 /** Whether `a` and `b` say the same in all that a change of the map may wait for. */
 export function sameRequests(a: DataReport, b: DataReport): boolean {
-  const requests = ({ letGo, declarations, brokenJoins, leaving, refillPaused, damaged }: DataReport): string =>
-    JSON.stringify([letGo, declarations, brokenJoins, leaving, refillPaused, damaged]);
-  return a === b || (asksForNothing(a) && asksForNothing(b)) || requests(a) === requests(b);
+  if (a === b || (asksForNothing(a) && asksForNothing(b))) return true;
+  return JSON.stringify(requestsOf(a)) === JSON.stringify(requestsOf(b));
+}
+
+function requestsOf(report: DataReport): readonly (boolean | readonly unknown[])[] {
+  const { letGo, declarations, brokenJoins, leaving, halting, resumes, refillPaused, damaged } = report;
+  return [letGo, declarations, brokenJoins, leaving, halting, resumes, refillPaused, damaged];
 }

@@ -4,7 +4,7 @@
  *
  * A group is in *trouble* while fewer of its in-sync members are up than it needs (`neededMembers`): nobody can leave it, so
  * everybody stays in. A member *may return* while no newer life of its node has been heard and the cluster still knows the node; a
- * process that is over, or whose node was removed for good, cannot. The group is *lost* when too few are up or may return.
+ * process that is over, or whose node was removed for good, cannot, unless it is on the disk of its node (resume-plan.ts). The group is *lost* when too few are up or may return.
  *
  * A group is *damaged* when all its in-sync members are up, and one of them reports that it leads something that nobody can decode: more of a
  * stripe is wrong or missing than its parity can bear, a bit having flipped in a shard while a segment was away. It counts as lost; declaring
@@ -19,7 +19,17 @@ import type { NodeId } from '../base/ids.js';
 import { neededMembers, sameMember, type ClusterMap, type Group, type GroupMember } from './cluster-map.js';
 import type { GroupTrouble } from './heartbeat.js';
 import type { MapCommand } from './map-commands.js';
-import { isAlive, isGone, isSucceededBy, leaseIsOver, lives, type Observations } from './observations.js';
+import {
+  heirOf,
+  isAlive,
+  isGone,
+  isOnDisk,
+  isSucceededBy,
+  isTakenOut,
+  leaseIsOver,
+  lives,
+  type Observations,
+} from './observations.js';
 
 /** What declaring a loss would do to one data position. */
 export type PositionFate =
@@ -53,11 +63,13 @@ export function troublesOf(
 
 /** Undefined while the group has enough members up. */
 export function troubleOf(group: Group, k: number, observed: Observations): GroupTrouble | undefined {
-  const down = group.inSync.filter((member) => isDown(observed, member));
+  const down = group.inSync.filter(
+    (member) => isGone(observed, member) && heirOf(observed, group, member) === undefined,
+  );
   const needed = neededMembers(group, k);
   if (group.inSync.length - down.length >= needed) return undefined;
-  const over = down.filter((member) => !mayReturn(observed, member)).map(({ nodeId }) => nodeId);
-  const silent = down.filter((member) => mayReturn(observed, member)).map(({ nodeId }) => nodeId);
+  const over = down.filter((member) => !mayReturn(observed, group, member)).map(({ nodeId }) => nodeId);
+  const silent = down.filter((member) => mayReturn(observed, group, member)).map(({ nodeId }) => nodeId);
   return { group: group.id, epoch: group.epoch, over, silent, isLost: group.inSync.length - over.length < needed };
 }
 
@@ -82,7 +94,7 @@ export function previewLosses(map: ClusterMap, observed: Observations): readonly
 }
 
 function previewLoss(group: Group, k: number, trouble: GroupTrouble, observed: Observations): LossPreview {
-  const survivors = group.inSync.filter((member) => !isDown(observed, member));
+  const survivors = group.inSync.filter((member) => !isGone(observed, member));
   const stays = (nodeId: NodeId): boolean => survivors.some((member) => member.nodeId === nodeId);
   const keepsIndexes = group.holders.slice(k).some(stays);
   const dataHolders = group.holders.slice(0, k);
@@ -128,11 +140,7 @@ function isAllowed({ group, epoch, silent }: GroupTrouble, observed: Observation
   return lossPolicy === 'reset' && !isAwaited;
 }
 
-function isDown(observed: Observations, member: GroupMember): boolean {
-  return isGone(observed, member);
-}
-
-function mayReturn(observed: Observations, member: GroupMember): boolean {
-  const isRemoved = observed.members.length > 0 && !observed.members.includes(member.nodeId);
-  return !isSucceededBy(observed, member) && !isRemoved;
+function mayReturn(observed: Observations, group: Group, member: GroupMember): boolean {
+  const isOver = isSucceededBy(observed, member) && !isOnDisk(observed, group, member);
+  return !isOver && !isTakenOut(observed, member.nodeId);
 }

@@ -24,7 +24,16 @@ import {
   type JoiningMember,
   type LossNotice,
 } from './cluster-map.js';
-import { readFormat, readList, readMember, readNodeId, writeList, writeMember, writeNodeId } from './field-codec.js';
+import {
+  readFormat,
+  readIncarnation,
+  readList,
+  readMember,
+  readNodeId,
+  writeList,
+  writeMember,
+  writeNodeId,
+} from './field-codec.js';
 import type { AttributedDeclaration, MapCommand } from './map-commands.js';
 
 const FORMAT = 1;
@@ -42,6 +51,7 @@ const KIND = {
   'acknowledge-loss': 21,
   'replace-holder': 26,
   'begin-move': 27,
+  resume: 28,
 } as const;
 
 export function encodeMap(map: ClusterMap): Uint8Array<ArrayBuffer> {
@@ -146,6 +156,12 @@ function writeCommand(writer: ByteWriter, command: MapCommand): void {
     case 'renew':
       writer.varint(command.group).varint(command.epoch);
       return;
+    case 'resume':
+      writer.varint(command.group).varint(command.epoch);
+      return writeList(writer, command.successions, ({ member, heir }) => {
+        writeMember(writer, member);
+        writer.varint(heir);
+      });
     case 'join':
       writer.varint(command.group).varint(command.epoch);
       writeMember(writer, command.member);
@@ -204,6 +220,13 @@ function readCommand(reader: ByteReader): MapCommand {
       return { type: 'remove', group: group(), epoch: epoch(), member: readMember(reader) };
     case KIND.renew:
       return { type: 'renew', group: group(), epoch: epoch() };
+    case KIND.resume:
+      return {
+        type: 'resume',
+        group: group(),
+        epoch: epoch(),
+        successions: readList(reader, () => ({ member: readMember(reader), heir: readIncarnation(reader) })),
+      };
     case KIND.join:
       return { type: 'join', group: group(), epoch: epoch(), member: readMember(reader), replaces: reader.varint() };
     case KIND['begin-move']:

@@ -4,7 +4,7 @@
  * I3: every command carries the epochs, incarnations and join indexes that it was planned from; they are checked again when it is
  * applied, and if any differs it has no effect.
  */
-import type { NodeId } from '../base/ids.js';
+import type { Incarnation, NodeId } from '../base/ids.js';
 import type { GroupMember } from './cluster-map.js';
 
 /** `by`, primary of `position` in `epoch`, holds a learner to be complete (docs/replication.md, I6). */
@@ -19,6 +19,15 @@ export interface Declaration {
 export interface AttributedDeclaration extends Declaration {
   readonly by: GroupMember;
 }
+
+/** `heir`, a newer life of the node of `member`, has all that this one held of a group. */
+export interface Succession {
+  readonly member: GroupMember;
+  readonly heir: Incarnation;
+}
+
+/** In a cold start, for the epoch of a group that does not begin empty: enough of it is on disks. From cluster version 5 on. */
+export const SPARED = 0;
 
 export type MapCommand =
   /** The first of a cluster: all members in sync, epoch 1. Without effect when there are groups. */
@@ -81,9 +90,16 @@ export type MapCommand =
    */
   | {
       readonly type: 'cold-start';
-      /** By group. */
+      /** By group; or SPARED. */
       readonly epochs: readonly number[];
       readonly members: readonly GroupMember[];
+    }
+  /** I29: heirs are in sync in the place of members, in the same roles: a new epoch. From cluster version 5 on. */
+  | {
+      readonly type: 'resume';
+      readonly group: number;
+      readonly epoch: number;
+      readonly successions: readonly Succession[];
     }
   /**
    * A loss is declared: too few of those in sync can come back for anything to be rebuilt from them, or, with all of them among the

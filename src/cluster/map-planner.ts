@@ -3,7 +3,7 @@
  * none out. It is proposed through Raft, and its group is planned anew after it has been applied; a second proposal of the same
  * command has no effect (I3).
  *
- * Within a group the order is: a loss is declared, who is gone leaves, letting go is answered, broken links are taken apart, who is
+ * Within a group the order is: lives go on from disks, a loss is declared, who is gone leaves, letting go is answered, broken links are taken apart, who is
  * about to stop leaves, learners that are gone are given up, the version floor is raised, others get the places of those who are
  * gone for good, and who is back begins to learn. Learners that are complete come in sync, few at a time, when nothing else is under way,
  * nothing has changed for a moment ({@link isCalm}) and nobody has just been asked to let go ({@link groupsToBeLetGo}). A change that takes a partition from a
@@ -25,17 +25,20 @@ import { defaultGroups, sortedNodeIds } from './default-layout.js';
 import type { LetGoRequest } from './lease-ledger.js';
 import { hasBrokenLink, linkVictim } from './link-trouble.js';
 import { planAcceptLoss, planAcknowledgement } from './loss-plan.js';
-import type { MapCommand } from './map-commands.js';
+import { type MapCommand, SPARED } from './map-commands.js';
 import { planMove, withMovesMade } from './move-plan.js';
 import {
   hasLetGo,
+  heirOf,
   isAlive,
   isGone,
   isSilent,
   isSucceededBy,
+  isTakenOut,
   leaseIsOver,
   mayLeave,
   primaryRoles,
+  remains,
 } from './observations.js';
 import type { Observations } from './observations.js';
 import {
@@ -48,6 +51,7 @@ import {
   restlessGroups,
 } from './planned-hand-over.js';
 import { planReplacement } from './replacement-plan.js';
+import { hasEnoughHeirs, planResume } from './resume-plan.js';
 import { inZoneOrder } from './zones.js';
 
 /** A floor is raised when a log is so near: as many writes as a partition can take while the command goes through Raft. */
@@ -65,7 +69,7 @@ const NONE: ReadonlySet<number> = new Set();
 export function planMapChanges(map: ClusterMap, observed: Observations, underWay = NONE): readonly MapCommand[] {
   if (map.groups.length === 0) return listOf(planCreation(observed));
   const coldStart = planColdStart(map, observed);
-  if (coldStart !== undefined) return underWay.size === 0 ? [coldStart] : [];
+  if (coldStart !== undefined) return underWay.size === 0 && !leasesRun(map, observed) ? [coldStart] : [];
   const indexes = largestIndexes(observed);
   const floors = map.groups.filter((group) => isFloorDue(group, indexes));
   const settled = [...new Set([...restlessGroups(map, observed), ...floors])].filter(({ id }) => !underWay.has(id));
@@ -138,16 +142,19 @@ function mayMoreCome(observed: Observations): boolean {
   return nowMs - lastCameMs < FOUNDING_PATIENCE * timings.heartbeatTimeoutMs;
 }
 
-function planColdStart({ groups }: ClusterMap, observed: Observations): MapCommand | undefined {
+function planColdStart({ groups, k }: ClusterMap, observed: Observations): MapCommand | undefined {
   // Mostly the first has somebody whose process goes on.
   if (groups[0]?.inSync.some((member) => !isSucceededBy(observed, member)) === true) return undefined;
   const holders = new Set(groups.flatMap((group) => group.holders));
   const members = livingMembers(observed, sortedNodeIds([...holders]));
   const somebodyMayReturn = !groups.every((group) => isSucceeded(group, members));
   if (somebodyMayReturn) return undefined;
-  const leasesRun = groups.some((group) => group.inSync.some((member) => !leaseIsOver(observed, group, member)));
-  if (leasesRun) return undefined;
-  return { type: 'cold-start', epochs: groups.map(({ epoch }) => epoch), members };
+  const epochs = groups.map((group) => (hasEnoughHeirs(group, k, observed) ? SPARED : group.epoch));
+  return epochs.every((epoch) => epoch === SPARED) ? undefined : { type: 'cold-start', epochs, members };
+}
+
+function leasesRun({ groups }: ClusterMap, observed: Observations): boolean {
+  return groups.some((group) => group.inSync.some((member) => !leaseIsOver(observed, group, member)));
 }
 
 function planGroupChange(
@@ -157,6 +164,7 @@ function planGroupChange(
   indexes: ReadonlyMap<number, number>,
 ): MapCommand | undefined {
   return (
+    planResume(map, group, observed) ??
     planAcceptLoss(map, group, observed) ??
     planRemoval(map, group, observed) ??
     planAnswer(map, group, observed) ??
@@ -172,10 +180,11 @@ function planGroupChange(
 
 /** Who has not heartbeat for too long, or has been succeeded by a newer life of its node, leaves. */
 function planRemoval({ k }: ClusterMap, group: Group, observed: Observations): MapCommand | undefined {
-  const remain = group.inSync.filter((member) => !isGone(observed, member));
+  const remain = group.inSync.filter((member) => remains(observed, member));
   // With fewer than k alive nothing can be served anyway: all stay, so that those who come back need not learn.
   if (remain.length < k) return undefined;
-  const member = group.inSync.find((other) => isGone(observed, other) && mayLeave(observed, group, k, other));
+  const gone = group.inSync.filter((other) => isGone(observed, other) && heirOf(observed, group, other) === undefined);
+  const member = gone.find((other) => mayLeave(observed, group, k, other));
   return member === undefined ? undefined : { type: 'remove', group: group.id, epoch: group.epoch, member };
 }
 
@@ -222,7 +231,7 @@ function planLeave(map: ClusterMap, group: Group, observed: Observations): MapCo
 function troubledMember(map: ClusterMap, group: Group, observed: Observations): GroupMember | undefined {
   const victim = linkVictim(map, group, observed);
   if (victim?.type !== 'member') return undefined;
-  const remain = group.inSync.filter((other) => !sameMember(other, victim.member) && !isGone(observed, other));
+  const remain = group.inSync.filter((other) => !sameMember(other, victim.member) && remains(observed, other));
   return remain.length >= map.k ? victim.member : undefined;
 }
 
@@ -262,11 +271,6 @@ function isToStayOut(observed: Observations, member: GroupMember): boolean {
   const node = observed.nodes.get(member.nodeId);
   const isPaused = node?.incarnation === member.incarnation && node.heartbeat.refillPaused;
   return isPaused || isLeaving(observed, member);
-}
-
-/** Its last heartbeats may still be fresh. Nobody leads without being a member: an empty list is one that is not known yet. */
-function isTakenOut({ members }: Observations, nodeId: NodeId): boolean {
-  return members.length > 0 && !members.includes(nodeId);
 }
 
 function stopJoining(group: Group, learner: GroupMember & { readonly joinIndex: number }): MapCommand {

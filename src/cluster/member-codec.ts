@@ -5,10 +5,10 @@
  *   member  := raftId nodeId controlAddress clientAddress httpAddress dataAddress admittedIncarnation
  *                                                                          (numbers: varint; strings: length and UTF-8)
  *   command := ENTRY_KIND.members format(1 byte) kind(1 byte) fields
- *   members := format(1 byte) clusterId nextRaftId count expected* count founder* count member* version keyEvents
+ *   members := format(1 byte) clusterId nextRaftId count expected* count founder* count member* version keyEvents persist
  *                                                                          (clusterId empty: none)
  *
- * Format 5 is written once keyEvents has been set, which format 4 did not have.
+ * Format 5 is written once keyEvents has been set, which format 4 did not have; format 6 once persist has: its place in PERSISTS, 1 byte.
  * Still read: format 3 had no version, format 2 no admittedIncarnation, format 1 no dataAddress either. Format 3 is written until there is a
  * version above the first, and in commands that are no different from then on.
  */
@@ -17,18 +17,24 @@ import { ByteWriter } from '../base/byte-writer.js';
 import { ENTRY_KIND } from '../base/entry-kind.js';
 import { isClusterId, isNodeId, isRaftId, type NodeId } from '../base/ids.js';
 import { FIRST_CLUSTER_VERSION } from './cluster-version.js';
-import type { Member, MemberCommand, Members } from './members.js';
+import { type Member, type MemberCommand, type Members, type Persist, PERSISTS } from './members.js';
 
-const FORMAT = 5;
+const FORMAT = 6;
+const WITHOUT_PERSIST = 5;
 const WITHOUT_KEY_EVENTS = 4;
 const WITHOUT_VERSION = 3;
 const FIRST_WITH_DATA_ADDRESS = 2;
 const FIRST_WITH_INCARNATION = 3;
-const KIND = { found: 1, update: 2, expect: 3, unexpect: 4, 'raise-version': 5, 'key-events': 6 } as const;
+const KIND = { found: 1, update: 2, expect: 3, unexpect: 4, 'raise-version': 5, 'key-events': 6, persist: 7 } as const;
+/** Of the commands that came later. */
+const FORMAT_OF: Readonly<Partial<Record<MemberCommand['type'], number>>> = {
+  'raise-version': WITHOUT_KEY_EVENTS,
+  'key-events': WITHOUT_PERSIST,
+  persist: FORMAT,
+};
 
 export function encodeMemberCommand(command: MemberCommand): Uint8Array<ArrayBuffer> {
-  const format =
-    command.type === 'key-events' ? FORMAT : command.type === 'raise-version' ? WITHOUT_KEY_EVENTS : WITHOUT_VERSION;
+  const format = FORMAT_OF[command.type] ?? WITHOUT_VERSION;
   const writer = new ByteWriter().uint8(ENTRY_KIND.members).uint8(format).uint8(KIND[command.type]);
   switch (command.type) {
     case 'found':
@@ -47,6 +53,8 @@ export function encodeMemberCommand(command: MemberCommand): Uint8Array<ArrayBuf
     case 'key-events':
       writeText(writer, command.letters);
       return writer.finish();
+    case 'persist':
+      return writer.uint8(PERSISTS.indexOf(command.persist)).finish();
   }
 }
 
@@ -77,6 +85,8 @@ function readCommand(reader: ByteReader, format: number): MemberCommand {
       return { type: 'raise-version', version: reader.varint() };
     case KIND['key-events']:
       return { type: 'key-events', letters: readText(reader) };
+    case KIND.persist:
+      return { type: 'persist', persist: readPersist(reader) };
     default:
       throw new MalformedBytes(`member command of unknown kind ${kind}`);
   }
@@ -99,9 +109,9 @@ export function decodeAddedMembers(context: Uint8Array): readonly Member[] {
 }
 
 export function encodeMembers(members: Members): Uint8Array<ArrayBuffer> {
-  const { version, keyEvents } = members;
+  const { version, keyEvents, persist } = members;
   const earlier = version > FIRST_CLUSTER_VERSION ? WITHOUT_KEY_EVENTS : WITHOUT_VERSION;
-  const format = keyEvents === undefined ? earlier : FORMAT;
+  const format = persist !== undefined ? FORMAT : keyEvents !== undefined ? WITHOUT_PERSIST : earlier;
   const writer = new ByteWriter().uint8(format);
   writeText(writer, members.clusterId ?? '');
   writer.varint(members.nextRaftId).varint(members.expected.length);
@@ -110,7 +120,8 @@ export function encodeMembers(members: Members): Uint8Array<ArrayBuffer> {
   for (const raftId of members.founders) writer.varint(raftId);
   writeMembers(writer, members.list);
   if (format > WITHOUT_VERSION) writer.varint(version);
-  if (keyEvents !== undefined) writeText(writer, keyEvents);
+  if (format > WITHOUT_KEY_EVENTS) writeText(writer, keyEvents ?? '');
+  if (persist !== undefined) writer.uint8(PERSISTS.indexOf(persist));
   return writer.finish();
 }
 
@@ -130,7 +141,10 @@ export function decodeMembers(bytes: Uint8Array): Members {
   for (let i = 0; i < founderCount; i++) founders.push(reader.varint());
   const list = readMembers(reader, format);
   const version = format > WITHOUT_VERSION ? reader.varint() : FIRST_CLUSTER_VERSION;
-  const settings = format > WITHOUT_KEY_EVENTS && { keyEvents: readText(reader) };
+  const settings = {
+    ...(format > WITHOUT_KEY_EVENTS && { keyEvents: readText(reader) }),
+    ...(format > WITHOUT_PERSIST && { persist: readPersist(reader) }),
+  };
   reader.end();
   return { clusterId, nextRaftId, expected, founders, list, version, ...settings };
 }
@@ -171,6 +185,12 @@ function readMember(reader: ByteReader, format: number): Member {
   const dataAddress = format < FIRST_WITH_DATA_ADDRESS ? '' : readText(reader);
   const admittedIncarnation = format < FIRST_WITH_INCARNATION ? 0 : reader.varint();
   return { raftId, nodeId, controlAddress, clientAddress, httpAddress, dataAddress, admittedIncarnation };
+}
+
+function readPersist(reader: ByteReader): Persist {
+  const persist = PERSISTS[reader.uint8()];
+  if (persist === undefined) throw new MalformedBytes('an unknown way to persist');
+  return persist;
 }
 
 function readNodeId(reader: ByteReader): NodeId {

@@ -24,6 +24,17 @@ export interface Member {
   readonly admittedIncarnation: number;
 }
 
+/** What nodes of ecc mode write of their values: nothing, or all when they are stopped. Their places here are on disk. */
+export const PERSISTS = ['off', 'stop'] as const;
+export type Persist = (typeof PERSISTS)[number];
+
+export function isPersist(text: string): text is Persist {
+  return (PERSISTS as readonly string[]).includes(text);
+}
+
+/** For who has asked for another, like Redis' everysec or always. */
+export const PERSIST_CHOICE = 'stop or off; values that are to survive a power cut need --mode raft';
+
 export interface Members {
   /** Undefined until the cluster's first entry is applied. */
   readonly clusterId: ClusterId | undefined;
@@ -39,6 +50,8 @@ export interface Members {
   readonly version: number;
   /** Which events of keys are published, in Redis' letters; left out: none ever were. From version 5 on. */
   readonly keyEvents?: string;
+  /** Left out: each node goes by its `--persist`. From version 5 on. */
+  readonly persist?: Persist;
 }
 
 export const NO_MEMBERS: Members = {
@@ -61,7 +74,8 @@ export type MemberCommand =
   | { readonly type: 'unexpect'; readonly nodeId: NodeId }
   /** All members know this version. Without effect when the cluster has it already. */
   | { readonly type: 'raise-version'; readonly version: number }
-  | { readonly type: 'key-events'; readonly letters: string };
+  | { readonly type: 'key-events'; readonly letters: string }
+  | { readonly type: 'persist'; readonly persist: Persist };
 
 export function applyMemberCommand(members: Members, command: MemberCommand): Members {
   switch (command.type) {
@@ -85,6 +99,8 @@ export function applyMemberCommand(members: Members, command: MemberCommand): Me
       return { ...members, version: Math.max(members.version, command.version) };
     case 'key-events':
       return { ...members, keyEvents: command.letters };
+    case 'persist':
+      return { ...members, persist: command.persist };
   }
 }
 

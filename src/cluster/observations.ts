@@ -1,6 +1,7 @@
 /** What the Raft leader has observed when it plans a change of the map (map-planner.ts), and what follows from that directly. */
 import type { Incarnation, NodeId } from '../base/ids.js';
 import { primaryOf, sameMember, type Group, type GroupMember } from './cluster-map.js';
+import { RESUME_CLUSTER_VERSION } from './cluster-version.js';
 import type { Code } from './code-layout.js';
 import { quietAfterElectionMs, type EccTimings } from './ecc-timings.js';
 import type { GroupEpoch, Heartbeat } from './heartbeat.js';
@@ -106,6 +107,29 @@ export function isSucceededBy(observed: Observations, { nodeId, incarnation }: G
 /** Whether that process life is over, or silent for too long. */
 export function isGone(observed: Observations, member: GroupMember): boolean {
   return isSucceededBy(observed, member) || isSilent(observed, member.nodeId);
+}
+
+/** Whether the group can count on the member when another one leaves. Of nodes that stop together none is taken out: its disk is to count. */
+export function remains(observed: Observations, member: GroupMember): boolean {
+  return !isGone(observed, member) && observed.nodes.get(member.nodeId)?.heartbeat.halting !== true;
+}
+
+/** Its last heartbeats may still be fresh. Nobody leads without being a member: an empty list is one that is not known yet. */
+export function isTakenOut({ members }: Observations, nodeId: NodeId): boolean {
+  return members.length > 0 && !members.includes(nodeId);
+}
+
+/** The life of its node that heartbeats and has all that the member held of the group, if there is one (resume-plan.ts). */
+export function heirOf(observed: Observations, group: Group, member: GroupMember): Incarnation | undefined {
+  const { nodeId } = member;
+  const isThere = isOnDisk(observed, group, member) && !isSilent(observed, nodeId) && !isTakenOut(observed, nodeId);
+  return isThere ? observed.nodes.get(nodeId)?.incarnation : undefined;
+}
+
+/** Whether a newer life of its node has said so last, which may be down again. */
+export function isOnDisk({ nodes, clusterVersion }: Observations, { id }: Group, member: GroupMember): boolean {
+  const resumes = clusterVersion < RESUME_CLUSTER_VERSION ? [] : (nodes.get(member.nodeId)?.heartbeat.resumes ?? []);
+  return resumes.some((life) => life.group === id && life.incarnation === member.incarnation);
 }
 
 /** In how many partitions of the group the member is primary. */

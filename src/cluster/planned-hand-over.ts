@@ -31,6 +31,7 @@ import {
   lives,
   type Observations,
   primaryRoles,
+  remains,
 } from './observations.js';
 
 /** Whether that process life has said that it is about to stop, or its node is about to be taken out of the cluster. */
@@ -178,7 +179,7 @@ function isReturning(group: Group, observed: Observations, nodeId: Group['holder
 }
 
 function staying(group: Group, observed: Observations): readonly GroupMember[] {
-  return group.inSync.filter((member) => !isGone(observed, member) && !isLeaving(observed, member));
+  return group.inSync.filter((member) => remains(observed, member) && !isLeaving(observed, member));
 }
 
 /** Whether the learner's way is free: nobody has to let go, or whoever has to has. */

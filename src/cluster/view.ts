@@ -1,6 +1,6 @@
 /** What the control side tells the data side, and people, about this node's place in the cluster. Plain data. */
 import type { ClusterId, NodeId } from '../base/ids.js';
-import type { Member } from './members.js';
+import type { Member, Persist } from './members.js';
 
 /**
  * `starting`: looking for the other nodes. `joining`: asking an existing cluster for a place. `learner`: receives
@@ -36,6 +36,8 @@ export interface ClusterView {
   readonly clusterVersion: number;
   /** Which events of keys are published (members.ts). */
   readonly keyEvents?: string | undefined;
+  /** What `cluster persist` has set, if it has. */
+  readonly persist?: Persist | undefined;
   /** Node ids of members that keep it from rising to the newest that this release knows. */
   readonly heldBackBy: readonly string[];
   /** Where clients of Redis Cluster find the members that have said so. */
@@ -62,6 +64,7 @@ export function sameView(a: ClusterView, b: ClusterView): boolean {
     a.up === b.up &&
     a.clusterVersion === b.clusterVersion &&
     a.keyEvents === b.keyEvents &&
+    a.persist === b.persist &&
     sameList(a.heldBackBy, b.heldBackBy) &&
     sameList(a.redisClusterAddresses.map(addressText), b.redisClusterAddresses.map(addressText)) &&
     sameList(a.voters, b.voters) &&

@@ -12,15 +12,18 @@ import {
   removeNode,
   removeUser,
   restartNode,
+  setPersist,
+  stopCluster,
   setUser,
 } from '../adapters/grpc/cluster-client.js';
 import { protectsNodes } from '../adapters/security/node-security.js';
 import { hashPassword } from '../adapters/security/passwords.js';
 import { DcacheError } from '../base/errors.js';
-import { CHANNELS_CLUSTER_VERSION, releaseOf } from '../cluster/cluster-version.js';
+import { CHANNELS_CLUSTER_VERSION, releaseOf, RESUME_CLUSTER_VERSION } from '../cluster/cluster-version.js';
 import type { GroupEpoch } from '../cluster/heartbeat.js';
 import { reportLoss, type GroupLossReport } from '../cluster/loss-report.js';
 import type { MapReport } from '../cluster/map-report.js';
+import { isPersist, PERSIST_CHOICE } from '../cluster/members.js';
 import { requireUsers, type UserChange } from '../cluster/users.js';
 import { reportUser, type ClusterAdmin, type UserReport, type UserSetting } from '../service/cluster-admin.js';
 import type { NodeActivity } from '../service/activity/node-activity.js';
@@ -29,7 +32,7 @@ import { mapOf } from '../service/topology.js';
 import { Reports, type ReportParts } from './reports.js';
 
 const CHANGE_TIMEOUT_MS = 12_000;
-/** Until another node has accepted that it will restart. */
+/** Until another node has accepted that it will restart, or stop. */
 const RESTART_TIMEOUT_MS = 2_000;
 /** How long a change of the membership waits for a leader to be there. */
 const LEADER_TIMEOUT_MS = 3_000;
@@ -105,6 +108,39 @@ export class NodeAdmin implements ClusterAdmin {
     setImmediate(restart);
   }
 
+  async stopCluster(clusterId: string): Promise<readonly string[]> {
+    const { config, plane, stop, dialer } = this.parts;
+    const { clusterId: own, members = [] } = plane.currentView ?? {};
+    if (own === undefined || stop === undefined) {
+      throw new DcacheError('NO_LEADER', `${config.nodeId} knows no cluster yet: stop it with SIGTERM`);
+    }
+    if (clusterId !== '' && clusterId !== own)
+      throw new DcacheError('WRONG_CLUSTER', `${config.nodeId} is of another cluster`);
+    if (clusterId === '') this.requireVersion(RESUME_CLUSTER_VERSION, 'stops of the whole cluster');
+    const others = clusterId === '' ? members.filter(({ nodeId }) => nodeId !== config.nodeId) : [];
+    const answers = await Promise.allSettled(
+      others.map(({ clientAddress }) => stopCluster(clientAddress, own, RESTART_TIMEOUT_MS, dialer)),
+    );
+    // The answer leaves first.
+    setImmediate(stop);
+    return others.filter((_, i) => answers[i]?.status === 'rejected').map(({ nodeId }) => nodeId);
+  }
+
+  async setPersist(persist: string): Promise<void> {
+    if (this.parts.persistence === undefined) {
+      throw new DcacheError(
+        'INVALID_ARGUMENT',
+        'in raft mode every write is on disk before it is answered: there is nothing to set',
+      );
+    }
+    if (!isPersist(persist)) throw new DcacheError('INVALID_ARGUMENT', `the setting must be ${PERSIST_CHOICE}`);
+    this.requireVersion(RESUME_CLUSTER_VERSION, 'values on disk');
+    await this.atLeader(
+      (control) => control.setPersist(persist),
+      (address) => setPersist(address, persist, CHANGE_TIMEOUT_MS, this.parts.dialer),
+    );
+  }
+
   previewLosses(): Promise<readonly GroupLossReport[]> {
     return this.atLeader(
       async (control) => (await control.previewLosses()).map(reportLoss),
@@ -132,7 +168,7 @@ export class NodeAdmin implements ClusterAdmin {
       const way = 'start all nodes with --cluster-secret-file, or with certificates';
       throw new DcacheError('INVALID_ARGUMENT', `${why}: ${way}`);
     }
-    if (setting.channels !== undefined) this.requireChannels('channels of users');
+    if (setting.channels !== undefined) this.requireVersion(CHANNELS_CLUSTER_VERSION, 'channels of users');
     await this.atLeaderWithUsers(
       async (control) => control.changeUser(await withHash(setting)),
       (address) => setUser(address, setting, CHANGE_TIMEOUT_MS, this.parts.dialer),
@@ -155,7 +191,7 @@ export class NodeAdmin implements ClusterAdmin {
 
   /** @param there asks the leader, if that is another node */
   async setKeyEvents(letters: string, there: (clientAddress: string) => Promise<void>): Promise<void> {
-    this.requireChannels('keyspace notifications');
+    this.requireVersion(CHANNELS_CLUSTER_VERSION, 'keyspace notifications');
     await this.atLeader((control) => control.setKeyEvents(letters), there);
   }
 
@@ -167,9 +203,9 @@ export class NodeAdmin implements ClusterAdmin {
     return this.parts.plane.scrub();
   }
 
-  private requireChannels(what: string): void {
-    if ((this.parts.plane.currentView?.clusterVersion ?? 0) >= CHANNELS_CLUSTER_VERSION) return;
-    const needed = `${what} need release ${releaseOf(CHANNELS_CLUSTER_VERSION)} on all nodes`;
+  private requireVersion(version: number, what: string): void {
+    if ((this.parts.plane.currentView?.clusterVersion ?? 0) >= version) return;
+    const needed = `${what} need release ${releaseOf(version)} on all nodes`;
     throw new DcacheError('INVALID_ARGUMENT', `${needed}: dcache cluster status names those that are older`);
   }
 

@@ -3,6 +3,7 @@ import type { ControlTimings } from '../actors/control/control-options.js';
 import { checkCode, defaultCode, type Code } from '../cluster/code-layout.js';
 import { checkEccTimings, type EccTimings } from '../cluster/ecc-timings.js';
 import { isLossPolicy, LOSS_POLICIES, type LossPolicy } from '../cluster/losses.js';
+import { isPersist, type Persist, PERSIST_CHOICE } from '../cluster/members.js';
 import { leastCapBytes, partitionsHeld } from '../replication/memory-reserve.js';
 import { STANDARD_LAYOUT } from '../store/layout.js';
 import type { MemoryRules } from '../store/memory-cap.js';
@@ -28,6 +29,8 @@ export interface EccConfig extends Code {
   readonly replaceAfterMs: number;
   /** What fails together with this node. */
   readonly zone: string;
+  /** Until `cluster persist` says otherwise. */
+  readonly persist: Persist;
 }
 
 const MAX_TIME_MS = 600_000;
@@ -71,7 +74,13 @@ export function resolveEcc(
       MAX_REPLACE_AFTER_MS,
     ),
     zone: resolveZone(options.zone),
+    persist: resolvePersist(options.persist ?? SETTINGS.persist.default),
   };
+}
+
+function resolvePersist(text: string): Persist {
+  if (!isPersist(text)) throw invalid('persist', text, PERSIST_CHOICE);
+  return text;
 }
 
 function resolveReads(text: string): 'lease' | 'confirmed' {

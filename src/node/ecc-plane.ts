@@ -23,6 +23,7 @@ import { ErasureCodec } from '../erasure/erasure-codec.js';
 import { compressionOf } from './config.js';
 import type { EccConfig } from './ecc-config.js';
 import type { NodePlane, NodePlaneParts } from './node-plane.js';
+import { Persistence } from './persistence.js';
 
 /** The main thread and the control thread want their cores, too. */
 const MAX_CODEC_THREADS = 4;
@@ -34,6 +35,7 @@ export class EccPlane implements NodePlane {
   private readonly settings: EccConfig;
   private readonly self: GroupMember;
   readonly store: ShardStore;
+  readonly persistence: Persistence;
   private readonly linkSelf: LinkSelf;
   private readonly forwarder: LinkForwarder;
   private forwardingServer: ForwardingServer | undefined;
@@ -51,7 +53,19 @@ export class EccPlane implements NodePlane {
     this.linkSelf = { ...this.self, k, m, clusterId: () => this.store.currentView?.clusterId ?? '' };
     const { dialer } = security;
     this.forwarder = new LinkForwarder({ self: this.linkSelf, logger: logger.child('forwarder'), metrics, dialer });
+    this.persistence = new Persistence({
+      self: this.self,
+      dataFolder: config.dataFolder,
+      maxBytes: config.memoryRules.maxBytes,
+      logger: logger.child('values'),
+      persist: () => this.store.currentView?.persist ?? settings.persist,
+      heldBytes: () => this.store.storeStats.bytes,
+      say: parts.say,
+    });
+    metrics.gauge('disk', { of: 'needed' }, () => this.persistence.report.neededBytes);
+    metrics.gauge('disk', { of: 'free' }, () => this.persistence.report.freeBytes);
     this.store = new ShardStore({
+      inheritance: this.persistence.inheritance,
       self: this.self,
       scheduler: eventLoopScheduler,
       wallMs: () => Date.now(),
@@ -103,9 +117,18 @@ export class EccPlane implements NodePlane {
     this.forwarder.close();
   }
 
+  /** The data port stays bound meanwhile: no other process begins to read what is not written yet. */
+  async save(): Promise<void> {
+    const { persistence } = this;
+    if (persistence.report.persist === 'off') return;
+    this.parts.control()?.endHeartbeats().catch(this.parts.onFailure);
+    await Promise.all([this.forwardingServer?.close(FORWARDING_GRACE_MS), persistence.stop()]);
+    await persistence.write(this.store.bequeath());
+  }
+
   async close(): Promise<void> {
     await this.forwardingServer?.close(FORWARDING_GRACE_MS);
-    await Promise.all([this.links?.close(), this.codecPool?.close()]);
+    await Promise.all([this.links?.close(), this.codecPool?.close(), this.persistence.stop()]);
   }
 
   /** Without parity positions nothing is ever coded, but the smallest code there is stands in for none. */

@@ -12,10 +12,13 @@ import type { RpcServer } from '../actors/rpc-server.js';
 import type { ScriptEngine } from '../store/scripts.js';
 import type { KeyWatch } from '../store/watch/key-watch.js';
 import type { NodeConfig } from './config.js';
+import type { Persistence } from './persistence.js';
 
 export interface NodePlane {
   /** Requests and events go straight to it. */
   readonly store: DataPlane;
+  /** In ecc mode; raft mode has all on disk at any time. */
+  readonly persistence?: Persistence;
   /**
    * Opens the ports that it has of its own, once, before the first event. Rejects with PORT_IN_USE or CONFIG_INVALID.
    * @param service answers what other nodes ask there
@@ -23,6 +26,8 @@ export interface NodePlane {
   open(service: RpcServer): Promise<void>;
   /** Ends whatever is still under way. */
   stop(): void;
+  /** After `stop`, of a node that stops in good order: writes what its next life needs. Rejects with DISK_FULL. */
+  save?(): Promise<void>;
   /** Closes what it has open, after `stop`, whether it was opened or not. */
   close(): Promise<void>;
 }
@@ -42,6 +47,8 @@ export interface NodePlaneParts {
   /** What the control actor is told all the time, and does not answer. Entries are handed over. */
   readonly submit: (requests: ControlRequests, onTaken: () => void) => void;
   readonly report: (report: DataReport) => void;
+  /** To the person who waits for the node to start or stop. */
+  readonly say: (line: string) => void;
   /** The state cannot be what it should be, or the control side is gone: the node must not go on. */
   readonly onFailure: (error: unknown) => void;
 }

@@ -82,6 +82,10 @@ export interface NodeListener {
   onObstacle(message: string | undefined): void;
   /** Where somebody starts the node again when it ends: it was asked to restart, so it should be stopped. */
   readonly onRestartAsked?: () => void;
+  /** `cluster stop`: it should be stopped, with all others. */
+  readonly onStopAsked?: () => void;
+  /** How far it is with what takes long at its start or stop. */
+  readonly onProgress?: (line: string) => void;
   /** The node has failed and is stopping by itself. */
   onFailure(error: DcacheError): void;
 }
@@ -144,6 +148,7 @@ export class Node {
       control: () => this.control?.ref,
       submit: (requests, onTaken) => this.control?.tell('submit', forAnotherThread(requests), onTaken),
       report: (report) => this.control?.tell('report', report),
+      say: (line) => listener.onProgress?.(line),
       onFailure: (error) => this.fail(error),
     };
     this.plane = config.ecc === undefined ? new RaftPlane(parts) : new EccPlane(parts, config.ecc);
@@ -176,6 +181,8 @@ export class Node {
       startCommand: calling.startCommand,
       starts: this.starts,
       restart: listener.onRestartAsked,
+      stop: listener.onStopAsked,
+      persistence: this.plane.persistence,
     });
     this.overviews = new Overviews(this.admin, calling.wayIn);
     const budgets = new LargeValueBudgets();
@@ -258,10 +265,11 @@ export class Node {
 
   /**
    * Stops so that nobody misses this node: others take over what it leads while it goes on serving, then it accepts nothing more,
-   * answers what it has accepted, and releases everything. Idempotent.
+   * answers what it has accepted, writes its values, and releases everything. Idempotent.
+   * @param withAll the others stop as well: nobody takes anything over, and all stay in sync
    */
-  stop(): Promise<void> {
-    this.stopping ??= this.drainAndRelease();
+  stop(withAll = false): Promise<void> {
+    this.stopping ??= this.drainAndRelease(withAll);
     return this.stopping;
   }
 
@@ -278,6 +286,7 @@ export class Node {
       this.metrics.gauge('certificateDaysLeft', {}, () => this.security.daysLeft(Date.now()) ?? 0);
     }
     if (config.httpListen !== undefined) await this.startHttp(config.httpListen);
+    await this.plane.persistence?.read();
     const pulse = newPulseMemory();
     const { timings, ecc } = config;
     this.stopMeasuring = measureEventLoopDelay(this.metrics.histogram('eventLoopDelay', {}), {
@@ -311,6 +320,7 @@ export class Node {
         process.kill(process.pid, 'SIGKILL');
       },
     });
+    await this.plane.persistence?.start();
     this.logger.info(
       { mode: config.mode, client: config.clientListen, control: config.controlListen, data: config.dataFolder },
       'node started',
@@ -423,24 +433,28 @@ export class Node {
     this.listener.onFailure(asDcacheError(error));
   }
 
-  private async drainAndRelease(): Promise<void> {
+  private async drainAndRelease(withAll: boolean): Promise<void> {
     const startedAtMs = performance.now();
     const elapsedMs = (): number => Math.round(performance.now() - startedAtMs);
     try {
-      this.logger.info({}, 'stopping: handing over what this node leads');
-      // First: what it takes to leave the groups then goes through a process that has nothing else to hand over.
-      await this.handOverLeadership();
-      await this.store.leave();
-      // It may have been elected again.
-      await this.handOverLeadership();
+      if (!withAll) await this.handOver();
       const { requestsInFlight: requests } = this.store;
       this.logger.info({ elapsedMs: elapsedMs(), requests }, 'stopping: answering what is under way');
       const redis = [this.redisServer, this.redisClusterServer].map((server) => server?.close(DRAIN_MS));
       await Promise.all([...redis, withTimeout(this.store.drain(), DRAIN_MS)]);
     } finally {
-      await this.release();
+      await this.release(true);
     }
     this.logger.info({ elapsedMs: elapsedMs() }, 'stopped');
+  }
+
+  private async handOver(): Promise<void> {
+    this.logger.info({}, 'stopping: handing over what this node leads');
+    // First: what it takes to leave the groups then goes through a process that has nothing else to hand over.
+    await this.handOverLeadership();
+    await this.store.leave();
+    // It may have been elected again.
+    await this.handOverLeadership();
   }
 
   /** So that the cluster does not have to notice first that its leader is gone. */
@@ -453,17 +467,21 @@ export class Node {
     }
   }
 
-  private async release(): Promise<void> {
+  private async release(saves = false): Promise<void> {
     this.plane.stop();
     this.activity.stop();
     this.starts.stop();
     const redis = [this.redisServer, this.redisClusterServer].map((server) => server?.close(500));
     this.pubSub.close();
     await Promise.all([this.httpServer?.close(), this.clientServer.close(500), ...redis]);
-    await Promise.all([this.plane.close(), this.control?.stop()]);
-    // Until then the control thread would take this one for hung.
-    this.stopMeasuring();
-    this.security.close();
+    try {
+      if (saves) await this.plane.save?.();
+    } finally {
+      await Promise.all([this.plane.close(), this.control?.stop()]);
+      // Until then the control thread would take this one for hung.
+      this.stopMeasuring();
+      this.security.close();
+    }
   }
 
   private async startHttp(listen: string): Promise<void> {
@@ -487,6 +505,7 @@ export class Node {
   private controlOptions(): ControlOptions {
     const { config } = this;
     const redisClusterAddress = this.redisClusterServer === undefined ? '' : config.toldRedisClusterAddress;
+    const resumes = this.plane.persistence?.inheritance.lives ?? [];
     return {
       speaker: { ...this.speaker, redisClusterAddress },
       founders: config.founders,
@@ -494,7 +513,7 @@ export class Node {
       timings: config.timings,
       snapshots: config.snapshots,
       seed: randomInt(2 ** 47),
-      ...(config.ecc === undefined ? {} : { ecc: config.ecc }),
+      ...(config.ecc === undefined ? {} : { ecc: { ...config.ecc, resumes } }),
     };
   }
 }

@@ -18,6 +18,8 @@ import type { MemoryRules } from '../store/memory-cap.js';
 import type { NodeConfig } from './config.js';
 import type { EccConfig } from './ecc-config.js';
 import type { KnownStarts } from './known-starts.js';
+import type { Persistence } from './persistence.js';
+import { READS_VALUES } from '../service/status/sentences.js';
 import { mapOf } from '../service/topology.js';
 import { VERSION } from './version.js';
 
@@ -70,6 +72,10 @@ export interface ReportParts {
   readonly starts: KnownStarts;
   /** Undefined when nobody would start the node again. */
   readonly restart: (() => void) | undefined;
+  /** Stops the node, while the others stop as well. */
+  readonly stop: (() => void) | undefined;
+  /** Undefined in raft mode. */
+  readonly persistence: Persistence | undefined;
 }
 
 export class Reports {
@@ -83,7 +89,7 @@ export class Reports {
   }
 
   async ofThisNode(): Promise<NodeReport> {
-    const { config, plane, speaker } = this.parts;
+    const { config, plane, speaker, persistence } = this.parts;
     const view = plane.currentView;
     const control = this.parts.control();
     const [raft, sending] = await Promise.all([control?.status(), control?.snapshotsOnTheWay()]);
@@ -115,12 +121,12 @@ export class Reports {
       version: VERSION,
       clusterId: view?.clusterId ?? '',
       mode: config.mode,
-      notServing: plane.notServing ?? '',
+      notServing: persistence?.isReading === true ? READS_VALUES : (plane.notServing ?? ''),
       clusterSize: view?.size ?? config.founders.length,
       needed: view?.needed ?? 0,
       reachable: view?.up ?? 1,
       ...(plane.ecc?.memory ?? memoryUnder(config.memoryRules, bytes)),
-      ecc: plane.ecc && config.ecc && eccReport(plane.ecc, config.ecc),
+      ecc: plane.ecc && config.ecc && { ...eccReport(plane.ecc, config.ecc), persistence: persistence?.report },
       supervised: this.parts.restart !== undefined,
       startCommand: this.parts.startCommand,
       snapshots: (sending ?? []).flatMap((snapshot) => snapshotReport(snapshot, view)),

@@ -177,6 +177,16 @@ export const SETTINGS = {
     default: '24h',
     onlyIn: 'ecc',
   },
+  /** ecc mode: off or stop; see Persist. */
+  persist: {
+    kind: 'text',
+    description:
+      'stop: write the values to the data folder when stopped, and come back with them; `cluster persist` overrides it',
+    helpValue: 'stop|off',
+    default: 'stop',
+    onlyIn: 'ecc',
+    anyCase: true,
+  },
   /** ecc mode: wait or reset; see LossPolicy. */
   onLoss: {
     kind: 'text',

@@ -10,6 +10,7 @@ import { assertNever } from '../base/assert.js';
 import type { Group, GroupMember } from '../cluster/cluster-map.js';
 import type { DataReport } from '../cluster/heartbeat.js';
 import type { Append, DataMessage, DataShard, Effect, ShardReply } from './messages.js';
+import type { GroupHoldings } from './group-image.js';
 import { GroupRoles, type GroupRolesParts } from './group-roles.js';
 import type { ParityShards } from './parity-shards.js';
 import type { PartitionState } from './partition-state.js';
@@ -32,10 +33,10 @@ export class GroupReplica {
   private readonly early = new Map<number, { readonly from: GroupMember; readonly append: Append }>();
   private effects: Effect[] = [];
 
-  constructor(parts: GroupReplicaParts, group: Group) {
+  constructor({ inherited, ...parts }: GroupReplicaParts, group: Group) {
     this.parts = parts;
     this.group = group;
-    this.roles = new GroupRoles({ ...parts, emit: (effect) => this.emit(effect) }, group);
+    this.roles = new GroupRoles({ ...parts, inherited, emit: (effect) => this.emit(effect) }, group);
   }
 
   /** At a parity position. */
@@ -91,6 +92,12 @@ export class GroupReplica {
   /** The map gives this node no place in the group any more. The replica is not used again: another place means another one. */
   close(): void {
     this.roles.close();
+  }
+
+  /** The process ends: hands over all that is here. The replica is not used again. */
+  bequeath(): GroupHoldings {
+    this.roles.sums.forget();
+    return this.roles.bequeath();
   }
 
   /** This node answers nothing for the partitions of the group until it applies an epoch above `epoch`. */

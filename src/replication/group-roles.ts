@@ -2,7 +2,7 @@
  * The roles of this node in one group, as the cluster map gives them: takes them up and lays them down (docs/replication.md).
  * Owned by GroupReplica, which feeds whoever holds a role.
  *
- * I11: a role with data in it is taken up from data only: by a backup, by a complete learner, or where the group begins empty. A
+ * I11: a role with data in it is taken up from data only: by a backup, by a complete learner, by the heir of one of them (I29), or where the group begins empty. A
  * primary is never a learner. A node that is out of the group, or begins to learn once more, keeps bytes that need not be sent again
  * (reusable-segments.ts), and nothing of it is known to be current.
  */
@@ -24,6 +24,7 @@ import { STANDARD_LAYOUT, type SegmentLayout } from '../store/layout.js';
 import { PartitionStore } from '../store/partition-store.js';
 import type { DataShard, Effect } from './messages.js';
 import { costOfEntry, EMPTY_HEADER } from './entry-codec.js';
+import type { GroupHoldings, PartitionImage } from './group-image.js';
 import { type ReusableSegments, ReusableShards, SegmentCandidates } from './reusable-segments.js';
 import { KeptSums, type MemorySums } from './kept-sums.js';
 import type { NodeMemory } from './node-memory.js';
@@ -52,6 +53,8 @@ export interface GroupRolesParts {
   readonly packer?: ValuePacker;
   /** Of all groups of this node together; without a limit by default. */
   readonly pace?: TransferPace;
+  /** What an earlier life has left of this place. Its memory is taken over. */
+  readonly inherited?: GroupHoldings | undefined;
   readonly emit: (effect: Effect) => void;
 }
 
@@ -74,12 +77,14 @@ export class GroupRoles {
   /** At a parity position. */
   private readonly reusableShards: ReusableShards | undefined;
   /** At a data position, of that partition. */
-  private readonly candidates = new SegmentCandidates();
+  private readonly candidates: SegmentCandidates;
+  /** Until the roles of the life that this one goes on with are taken up. */
+  private inherited: readonly PartitionImage[] = [];
   private attempt = 0;
   /** Position that this node holds, or learns for. */
   private readonly place: number;
 
-  constructor(parts: GroupRolesParts, group: Group) {
+  constructor({ inherited, ...parts }: GroupRolesParts, group: Group) {
     const { self, k, m, codec, memory } = parts;
     const place = placeOf(group, self.nodeId);
     const layout = parts.layout ?? STANDARD_LAYOUT;
@@ -92,8 +97,11 @@ export class GroupRoles {
     this.folds = Array.from({ length: k }, (_, position) =>
       this.parity === undefined ? undefined : new ParityFolds(this.parity, position),
     );
+    this.candidates = inherited?.kept ?? new SegmentCandidates();
+    if (inherited !== undefined) this.inherit(inherited);
     memory.join(this);
     this.take(group);
+    this.inherited = [];
   }
 
   /** Memory held for the group, beside blocks of the pool. */
@@ -205,6 +213,35 @@ export class GroupRoles {
     if (!this.isInSync && this.attempt === 0) this.giveUpKept();
   }
 
+  /** The process ends, and acknowledges nothing any more: all roles are laid down, and what they had is handed over. */
+  bequeath(): GroupHoldings {
+    if ([...this.receivers()].some(({ isComplete }) => !isComplete)) this.layDown();
+    const partitions = this.holdings.flatMap((_, position) => this.takeOut(position) ?? []);
+    this.primaries = [];
+    const { id: group, logStarts } = this.group;
+    const lives = partitions.length > 0 ? [this.parts.self.incarnation] : [];
+    const parity = this.parity?.takeOut() ?? { shards: [], owed: [] };
+    return { group, place: this.place, logStarts, lives, partitions, parity, kept: this.candidates };
+  }
+
+  private takeOut(position: number): PartitionImage | undefined {
+    const holding = this.holdings[position];
+    const state = this.state(position);
+    if (state === undefined) return undefined;
+    if (holding?.role === 'primary') this.resign(position, holding);
+    this.holdings[position] = undefined;
+    const { store, log, appliedIndex, header } = state;
+    const entries = log.slice(appliedIndex + 1, log.lastIndex, Infinity);
+    return { position, store, appliedIndex, appliedEpoch: log.epochAt(appliedIndex) ?? 0, header, entries };
+  }
+
+  /** Its state becomes that of a backup. */
+  private resign(position: number, { primary, state }: Extract<Holding, { role: 'primary' }>): void {
+    primary.resign();
+    // What an acting primary has kept raw beside its parity shard was a cache.
+    this.folds[position]?.dropSealedBytes(state.store);
+  }
+
   /** This node holds no place of the group any more, and nothing of it. */
   close(): void {
     assert(placeOf(this.group, this.parts.self.nodeId) < 0, 'who has a place in a group has a part in it');
@@ -248,7 +285,7 @@ export class GroupRoles {
   private becomePrimary(position: number, receiver: Receiver | undefined): void {
     // A learner that comes in sync as primary is a backup for the moment in between.
     receiver?.onConfiguration({ ...this.receiverConfiguration(position), joinIndex: 0 });
-    const state = receiver === undefined ? this.emptyState(position) : receiver.state;
+    const state = receiver === undefined ? this.firstState(position) : receiver.state;
     assert(state !== undefined, 'a primary has been a backup or a complete learner');
     const primary = new Primary(
       {
@@ -270,10 +307,8 @@ export class GroupRoles {
   private becomeReceiver(position: number, before: Extract<Holding, { role: 'primary' }> | undefined): void {
     const configuration = this.receiverConfiguration(position);
     const folds = this.folds[position];
-    before?.primary.resign();
-    // What an acting primary has kept raw beside its parity shard was a cache.
-    if (before !== undefined) folds?.dropSealedBytes(before.state.store);
-    const state = configuration.joinIndex > 0 ? undefined : (before?.state ?? this.emptyState(position));
+    if (before !== undefined) this.resign(position, before);
+    const state = configuration.joinIndex > 0 ? undefined : (before?.state ?? this.firstState(position));
     const receiver = new Receiver(
       {
         name: { group: this.group.id, position },
@@ -306,7 +341,23 @@ export class GroupRoles {
     return { epoch: this.group.epoch, primary: primaryOf(this.group, position), joinIndex: this.attempt };
   }
 
-  /** Only where the partition itself begins empty: this process life is in sync without ever having learnt. */
+  private inherit({ partitions, parity }: GroupHoldings): void {
+    this.parity?.putIn(parity);
+    if (this.isInSync) this.inherited = partitions;
+    else for (const { store } of partitions) this.keepBytesOf(store);
+  }
+
+  /** Of a life that is in sync without having learnt. */
+  private firstState(position: number): PartitionState {
+    const image = this.inherited.find((partition) => partition.position === position);
+    if (image === undefined) return this.emptyState(position);
+    const { store, appliedIndex, header } = image;
+    const log = this.newLog(appliedIndex, image.appliedEpoch);
+    log.append(image.entries);
+    return { store, log, appliedIndex, header };
+  }
+
+  /** Only where the partition itself begins empty. */
   private emptyState(position: number): PartitionState {
     const logStart = this.group.logStarts[position];
     assert(logStart !== undefined, 'the log of every partition begins somewhere');
@@ -349,8 +400,12 @@ export class GroupRoles {
     if (holding === undefined) return;
     if (holding.role === 'primary') holding.primary.abandon();
     const store = this.state(position)?.store;
-    if (store !== undefined && this.parity === undefined) this.candidates.keep(store);
-    store?.clear();
+    if (store !== undefined) this.keepBytesOf(store);
     this.holdings[position] = undefined;
+  }
+
+  private keepBytesOf(store: PartitionStore): void {
+    if (this.parity === undefined) this.candidates.keep(store);
+    store.clear();
   }
 }

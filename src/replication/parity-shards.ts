@@ -25,6 +25,18 @@ export interface OwedSegment extends SegmentListing {
   readonly position: number;
 }
 
+export interface LooseShard {
+  readonly number: number;
+  readonly block: Block;
+  readonly contributions: readonly Contribution[];
+}
+
+/** All of one parity position, on its way to a disk or from it. */
+export interface LooseShards {
+  readonly shards: readonly LooseShard[];
+  readonly owed: readonly OwedSegment[];
+}
+
 interface ParityStripe {
   readonly block: Block;
   /** Checksum of the segment folded in, by data position; never empty. */
@@ -210,6 +222,29 @@ export class ParityShards {
     }
   }
 
+  /** Hands everything over, with its memory. */
+  takeOut(): LooseShards {
+    const shards = [...this.stripes].map(([number, { block }]) => ({
+      number,
+      block,
+      contributions: this.contributions(number),
+    }));
+    const owed = this.owed();
+    this.stripes.clear();
+    this.owing.clear();
+    this.shardBytes = this.highest = 0;
+    return { shards, owed };
+  }
+
+  /** The reverse, while there is nothing. */
+  putIn({ shards, owed }: LooseShards): void {
+    for (const { number, block, contributions } of shards) {
+      const { checksums } = this.putStripe(number, block);
+      for (const each of contributions) checksums.set(each.position, each.checksum);
+    }
+    for (const { position, number, checksum } of owed) this.owe(position, number, checksum);
+  }
+
   /** Gives everything up. */
   clear(): void {
     this.owing.clear();
@@ -248,6 +283,10 @@ export class ParityShards {
   private addStripe(number: number): ParityStripe {
     const block = this.pool.allocate(this.layout.sizeBytes(number));
     clearBlock(block);
+    return this.putStripe(number, block);
+  }
+
+  private putStripe(number: number, block: Block): ParityStripe {
     const stripe = { block, checksums: new Map<number, number>() };
     this.stripes.set(number, stripe);
     this.shardBytes += block.bytes.length;

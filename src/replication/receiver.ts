@@ -102,6 +102,11 @@ export class Receiver {
     return this.current;
   }
 
+  /** It has all up to the end of its log: a backup, or a learner that may have been declared. */
+  get isComplete(): boolean {
+    return this.current !== undefined && this.awaited.size === 0;
+  }
+
   /** A learner that lacks something which will not be sent again: it has to join anew. */
   get isBroken(): boolean {
     return this.phase === 'broken' || this.phase === 'short';
@@ -123,7 +128,7 @@ export class Receiver {
     const isPromoted = this.joinIndex > 0 && configuration.joinIndex === 0;
     if (isPromoted) {
       // Its stream may have broken since it was declared: whatever was committed since then has been acknowledged here.
-      assert(this.current !== undefined && this.awaited.size === 0, 'only a complete learner is promoted');
+      assert(this.isComplete, 'only a complete learner is promoted');
       this.phase = 'following';
     } else if (this.joinIndex > 0 && !isSamePrimary && primary !== undefined) {
       this.breakOff();

@@ -7,7 +7,9 @@
  * changes, so the same checksum means the same bytes, whoever sealed them and whether or not that was ever committed.
  */
 import { hashBytes } from '../store/byte-hash.js';
+import { PAGE_BYTES } from '../store/layout.js';
 import type { PartitionStore } from '../store/partition-store.js';
+import type { SlabPool } from '../store/slab-pool.js';
 import type { SegmentListing, TransferFacts } from './messages.js';
 import type { ParityShards } from './parity-shards.js';
 
@@ -101,11 +103,15 @@ export class ReusableShards {
   }
 }
 
-interface Candidate {
+export interface KeptSegment {
+  readonly number: number;
   readonly serial: number;
   readonly checksum: number;
   /** Up to the segment's length. */
   readonly bytes: Uint8Array;
+}
+
+interface Candidate extends KeptSegment {
   readonly heldBytes: number;
   readonly unpin: () => void;
 }
@@ -137,9 +143,27 @@ export class SegmentCandidates implements ReusableSegments {
       if (state === 'open' || !isRaw || length === 0 || this.refused.has(number)) continue;
       this.drop(number);
       const bytes = segment.bytes.subarray(0, length);
-      this.candidates.set(number, { serial, checksum, bytes, heldBytes, unpin: segment.pin() });
+      this.candidates.set(number, { number, serial, checksum, bytes, heldBytes, unpin: segment.pin() });
       this.bytesTotal += heldBytes;
     }
+  }
+
+  /** Keeps a copy of one that was read from a disk. */
+  add(segment: KeptSegment, pool: SlabPool): void {
+    let heldBytes = PAGE_BYTES;
+    while (heldBytes < segment.bytes.length) heldBytes *= 2;
+    const block = pool.allocate(heldBytes);
+    const bytes = block.bytes.subarray(0, segment.bytes.length);
+    bytes.set(segment.bytes);
+    pool.pin(block);
+    pool.free(block);
+    this.candidates.set(segment.number, { ...segment, bytes, heldBytes, unpin: () => pool.unpin(block) });
+    this.bytesTotal += heldBytes;
+  }
+
+  /** Borrowed. */
+  all(): readonly KeptSegment[] {
+    return [...this.candidates.values()];
   }
 
   /** Borrowed. */

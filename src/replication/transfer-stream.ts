@@ -316,7 +316,7 @@ export class TransferStream {
   }
 }
 
-function openImages(store: PartitionStore): readonly SegmentImage[] {
+export function openImages(store: PartitionStore): readonly SegmentImage[] {
   return [...store.table.all()].filter(({ state }) => state === 'open').map(copyOfSegment);
 }
 

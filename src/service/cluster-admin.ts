@@ -21,6 +21,13 @@ export interface ClusterAdmin {
   removeNode(nodeId: string): Promise<void>;
   /** That node leaves in good order and is started anew; resolves when it has accepted. Rejects when nobody would start it. */
   restartNode(nodeId: string): Promise<void>;
+  /**
+   * All nodes stop together. Resolves, when they have accepted, with those that have not.
+   * @param clusterId empty, except from the node that tells the others: then only this one stops
+   */
+  stopCluster(clusterId: string): Promise<readonly string[]>;
+  /** What all nodes write of their values from now on. */
+  setPersist(persist: string): Promise<void>;
   /** What declaring the loss of the groups that are lost would do; empty: none is. */
   previewLosses(): Promise<readonly GroupLossReport[]>;
   /** Declares the losses of these groups, as previewed. */

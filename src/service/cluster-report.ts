@@ -80,6 +80,16 @@ export interface EccNodeReport {
   readonly mostPlaces: number;
   /** What fails together with the node: that of `--zone`, or its machine; empty from a node of release 0.1.0. */
   readonly zone: string;
+  /** Undefined from a node of a release before 0.3.0, which writes nothing. */
+  readonly persistence?: PersistenceReport | undefined;
+}
+
+export interface PersistenceReport {
+  /** `stop` or `off` */
+  readonly persist: string;
+  /** On its disk, when it is stopped: its memory cap or, without one, what it holds. 0 with `off`. */
+  readonly neededBytes: number;
+  readonly freeBytes: number;
 }
 
 /** Bytes of sealed segments of one partition, for one learner: kept <= done <= total. */

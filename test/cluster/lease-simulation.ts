@@ -347,6 +347,8 @@ export class LeaseSimulation {
       packedFrom: 0,
       leaving,
       refillPaused: false,
+      halting: false,
+      resumes: [],
       damaged: [],
     };
   }

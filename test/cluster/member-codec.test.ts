@@ -78,7 +78,7 @@ test('which events of keys are published outlives the log, in a format that is w
 });
 
 test('a later format is refused by number', () => {
-  expect(() => decodeMembers(Uint8Array.of(6))).toThrow('list of nodes of format 6, this version reads 1 to 5');
+  expect(() => decodeMembers(Uint8Array.of(7))).toThrow('list of nodes of format 7, this version reads 1 to 6');
 });
 
 test('until the cluster goes on to a second version, the list has the form that the first release reads', () => {
@@ -100,4 +100,10 @@ test.each([
   const list = encodeMembers({ ...NO_MEMBERS, list: [member(1)] });
   list[0] = format;
   expect(decodeMembers(list.subarray(0, -missing)).list).toEqual([member(1)]);
+});
+
+test.each(['off', 'stop'] as const)('persist %s is in the log and in snapshots', (persist) => {
+  expect(decodeMemberCommand(encodeMemberCommand({ type: 'persist', persist }))).toEqual({ type: 'persist', persist });
+  const members = { ...NO_MEMBERS, version: 5, keyEvents: 'Ex', persist };
+  expect(decodeMembers(encodeMembers(members))).toEqual(members);
 });

@@ -70,6 +70,12 @@ export const someMapCommand: fc.Arbitrary<MapCommand> = fc.oneof(
     members: some(someGroupMember),
   }),
   fc.record({ type: fc.constant('remove' as const), group: someNumber, epoch: someNumber, member: someGroupMember }),
+  fc.record({
+    type: fc.constant('resume' as const),
+    group: someNumber,
+    epoch: someNumber,
+    successions: some(fc.record({ member: someGroupMember, heir: someIncarnation })),
+  }),
   fc.record({ type: fc.constant('renew' as const), group: someNumber, epoch: someNumber }),
   fc.record({
     type: fc.constant('join' as const),
@@ -165,6 +171,8 @@ export const someHeartbeat = fc.record({
   loads: fc.constant([]),
   packedFrom: fc.constant(0),
   zone: fc.constant(''),
+  halting: fc.constant(false),
+  resumes: fc.constant([]),
   leaving: fc.boolean(),
   refillPaused: fc.boolean(),
   damaged: someEpochs,

@@ -42,6 +42,7 @@ test('views are the same when they say the same, in whatever lists', () => {
 /** Of every field, another value. */
 const OTHERS: Required<ClusterView> = {
   keyEvents: 'AK',
+  persist: 'off',
   nodeId: 'n2' as NodeId,
   raftId: 2,
   clusterId: '0'.repeat(32) as ClusterId,

@@ -9,6 +9,7 @@ import { EXIT_RESTART } from '../../src/base/errors.js';
 import type { Child } from '../support/child.js';
 import { DCACHE } from '../support/process-cluster.js';
 import { portsInUse, takeDefaultPorts, useDefaultLayout } from './default-places.js';
+import { untilRedundant } from './ecc-scene.js';
 import { playScene } from './harness.js';
 import { Load } from './load/load.js';
 
@@ -162,13 +163,13 @@ describe.sequential('the default layout', () => {
     });
   });
 
-  test('cluster start --mode ecc runs five nodes until Ctrl-C; started one by one they begin empty, and any two may be killed', async () => {
+  test('cluster start --mode ecc runs five nodes until Ctrl-C; started one by one they have their values, and any two may be killed', async () => {
     await playScene(async (scene) => {
       useDefaultLayout(scene, 5);
       const cluster = scene.spawn('cluster start', ['cluster', 'start', '--mode', 'ecc']);
       await cluster.says('The cluster runs.');
       expect(cluster.stdout).toContain('RS(3,2): serving; 2 more nodes may fail');
-      expect(cluster.stdout).toContain('Ctrl-C stops all nodes, and their memory is gone with them');
+      expect(cluster.stdout).toContain('what was acknowledged is there when they are started again');
       const pids = (await scene.untilServing()).nodes.map((node) => node.pid);
       expect(await scene.cli(['kv', 'set', 'fruit', 'cherry'])).toMatchObject({ exitCode: 0 });
       expect((await scene.cli(['cluster', 'map'])).stdout).toContain('20 groups, 60 partitions');
@@ -184,9 +185,8 @@ describe.sequential('the default layout', () => {
       const places = nodes.map((node) => /(n\d) listens on \S+, data in (\S+)/.exec(node.output)?.slice(1).join(' '));
       expect(places.sort()).toEqual([1, 2, 3, 4, 5].map((number) => `n${number} .dcache/ecc/n${number}`));
       await scene.untilServing();
-      await scene.until('they begin empty', async () => (await scene.cli(['kv', 'get', 'fruit'])).exitCode === 1);
+      await untilRedundant(scene);
 
-      expect(await scene.cli(['kv', 'set', 'fruit', 'cherry'])).toMatchObject({ exitCode: 0, stdout: 'OK\n' });
       await Promise.all(nodes.slice(0, 2).map((node) => node.kill()));
       expect(await scene.cli(['kv', 'get', 'fruit'])).toMatchObject({ exitCode: 0, stdout: 'cherry' });
       expect(await scene.cli(['kv', 'set', 'fruit', 'plum'])).toMatchObject({ exitCode: 0, stdout: 'OK\n' });

@@ -43,6 +43,11 @@ export const FAULT_BEYOND_PROMISE = 'more lost than is promised';
 /** All nodes of a zone at once, in runs that have zones (scenario/ecc-parameters.ts). */
 export const ZONE_CRASHED = 'whole zone crashed';
 
+/** In a third of the runs (scenario/ecc-parameters.ts). */
+export const ALL_STOPPED = 'all nodes stopped';
+/** They befall nodes that are stopped (ecc/value-folders.ts). */
+const STOP_FAULTS = ['killed while it writes its values', 'old values put back'] as const;
+
 export type FaultKind =
   | (typeof RAFT_FAULTS)[number]
   | (typeof DATA_LINK_FAULTS)[number]
@@ -50,6 +55,8 @@ export type FaultKind =
   | typeof MEMORY_SHORT
   | (typeof FAULTS_OF_SEVERAL)[number]
   | typeof ZONE_CRASHED
+  | typeof ALL_STOPPED
+  | (typeof STOP_FAULTS)[number]
   | typeof FAULT_BEYOND_PROMISE;
 
 export const ECC_FAULTS: readonly FaultKind[] = [
@@ -59,6 +66,8 @@ export const ECC_FAULTS: readonly FaultKind[] = [
   MEMORY_SHORT,
   ...FAULTS_OF_SEVERAL,
   ZONE_CRASHED,
+  ALL_STOPPED,
+  ...STOP_FAULTS,
   FAULT_BEYOND_PROMISE,
 ];
 
@@ -69,7 +78,7 @@ export function faultsOf(mode: Mode): readonly FaultKind[] {
 
 /**
  * No mishaps of a schedule: what befalls single messages is a matter of the network (scenario/network-parameters.ts), who comes to which
- * address one of whoever starts (scenario/address-parameters.ts), and two are drawn apart.
+ * address one of whoever starts (scenario/address-parameters.ts), and some are drawn apart.
  */
 const NOT_SCHEDULED: readonly FaultKind[] = [
   'message lost',
@@ -80,6 +89,8 @@ const NOT_SCHEDULED: readonly FaultKind[] = [
   'address taken by another cluster',
   MEMORY_SHORT,
   ZONE_CRASHED,
+  ALL_STOPPED,
+  ...STOP_FAULTS,
   FAULT_BEYOND_PROMISE,
 ];
 

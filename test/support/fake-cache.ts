@@ -86,6 +86,8 @@ export const NO_ADMIN: ClusterAdmin = {
   addNode: notAsked,
   removeNode: notAsked,
   restartNode: notAsked,
+  stopCluster: notAsked,
+  setPersist: notAsked,
   previewLosses: notAsked,
   acceptLosses: notAsked,
   acknowledgeLosses: notAsked,

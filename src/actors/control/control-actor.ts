@@ -7,6 +7,7 @@
  */
 import { Prng } from '../../base/prng.js';
 import type { DataReport, GroupEpoch } from '../../cluster/heartbeat.js';
+import type { Persist } from '../../cluster/members.js';
 import type { LossPreview } from '../../cluster/loss-plan.js';
 import type { Speaker } from '../../cluster/speaker.js';
 import type { UserChange, Users } from '../../cluster/users.js';
@@ -164,6 +165,11 @@ export class ControlActor implements PeerHandler {
     this.participant?.onReport(report);
   }
 
+  /** In ecc mode: the main thread answers nothing any more, though the process goes on until it has written its memory. */
+  endHeartbeats(): void {
+    this.participant?.endHeartbeats();
+  }
+
   /** The cut that was asked for by `snapshot-due` is durable, or could not be made. */
   snapshotWritten(written: WrittenSnapshot | undefined): void {
     if (written === undefined) this.snapshots.onNotWritten();
@@ -196,6 +202,10 @@ export class ControlActor implements PeerHandler {
   /** Changes which events of keys are published; the cluster has a version that knows it. */
   async setKeyEvents(letters: string): Promise<void> {
     await this.placed().leading().membership.setKeyEvents(letters);
+  }
+
+  async setPersist(persist: Persist): Promise<void> {
+    await this.placed().leading().membership.setPersist(persist);
   }
 
   /** Changes a user, or adds one. Resolves when that is in force; rejects as UserAdmin does. */

@@ -2,6 +2,7 @@
 import { LIMITS } from '../../base/limits.js';
 import type { Logger } from '../../base/log.js';
 import type { EccTimings } from '../../cluster/ecc-timings.js';
+import type { SavedLife } from '../../cluster/heartbeat.js';
 import type { LeaseGrant } from '../../cluster/lease-holder.js';
 import type { LossPolicy } from '../../cluster/losses.js';
 import type { Founder, Speaker } from '../../cluster/speaker.js';
@@ -51,6 +52,8 @@ export interface EccOptions {
   readonly replaceAfterMs?: number;
   /** What fails together with this node (cluster/zones.ts); empty if left out. */
   readonly zone?: string;
+  /** What heartbeats say of them until the main thread reports: a life that names none may lead to a cold start. */
+  readonly resumes?: readonly SavedLife[];
 }
 
 /** Plain data. */

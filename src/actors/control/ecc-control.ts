@@ -54,6 +54,7 @@ export class EccControl {
     this.sender = new HeartbeatSender({
       self: { nodeId, incarnation },
       zone: ecc.zone ?? '',
+      resumes: ecc.resumes,
       timings: ecc.timings,
       scheduler,
       logger,
@@ -76,6 +77,10 @@ export class EccControl {
   stop(): void {
     this.sender.stop();
     this.monitor?.stop();
+  }
+
+  endHeartbeats(): void {
+    this.sender.stop();
   }
 
   /** Raft has had something to do: its heartbeats may be under way. */

@@ -25,6 +25,8 @@ import { MainWatchdog } from './main-watchdog.js';
 export interface HeartbeatSenderParts {
   readonly self: GroupMember;
   readonly zone: string;
+  /** Until the first report. */
+  readonly resumes?: DataReport['resumes'] | undefined;
   readonly timings: EccTimings;
   /** From one heartbeat to the next if nothing else wakes this thread. */
   readonly latestMs: number;
@@ -48,13 +50,15 @@ export class HeartbeatSender {
   private readonly parts: HeartbeatSenderParts;
   private readonly leases: LeaseHolder;
   private readonly mainWatchdog: MainWatchdog;
-  private report: DataReport = EMPTY_REPORT;
+  private report: DataReport;
+  private isStopped = false;
   private toldTroubles = '[]';
   private answeredIn = 0;
   private readonly timer: CompanionTimer;
 
   constructor(parts: HeartbeatSenderParts) {
     this.parts = parts;
+    this.report = { ...EMPTY_REPORT, resumes: parts.resumes ?? [] };
     this.leases = new LeaseHolder(parts.self.incarnation);
     const { mainPulse, timings, latestMs, logger, scheduler } = parts;
     this.timer = new CompanionTimer(scheduler, { periodMs: timings.heartbeatMs, latestMs }, () => this.beat());
@@ -75,6 +79,7 @@ export class HeartbeatSender {
   }
 
   stop(): void {
+    this.isStopped = true;
     this.timer.stop();
   }
 
@@ -113,6 +118,7 @@ export class HeartbeatSender {
     const { scheduler, self, zone } = this.parts;
     const leader = this.parts.leader();
     const nowMs = scheduler.nowMs();
+    if (this.isStopped) return;
     if (this.mainWatchdog.hangs(nowMs) || leader === 0) return;
     const sequence = this.leases.begin(nowMs);
     this.parts.send(leader, { ...this.report, ...self, zone, sequence, answeredIn: this.answeredIn });

@@ -10,6 +10,7 @@ import {
   NO_MEMBERS,
   type Member,
   type Members,
+  type Persist,
 } from '../../cluster/members.js';
 import type { ConfChangeV2 } from '../../raft/conf-change.js';
 import type { Entry, Snapshot } from '../../raft/types.js';
@@ -33,6 +34,10 @@ export class MemberTable {
   /** Raft ids of the nodes that founded the cluster: who voted before the first entry. */
   get founders(): readonly number[] {
     return this.members.founders;
+  }
+
+  get persist(): Persist | undefined {
+    return this.members.persist;
   }
 
   get keyEvents(): string | undefined {

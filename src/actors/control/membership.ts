@@ -7,7 +7,7 @@ import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import { isNodeId, type NodeId, type RaftId } from '../../base/ids.js';
 import { encodeAddedMembers, encodeMemberCommand } from '../../cluster/member-codec.js';
-import { sameMember, type Member, type MemberCommand } from '../../cluster/members.js';
+import { sameMember, type Member, type MemberCommand, type Persist } from '../../cluster/members.js';
 import {
   planAdmission,
   planDemotion,
@@ -267,6 +267,14 @@ export class Membership {
     const before = members.snapshot();
     this.proposeCommandOrThrow({ type: 'key-events', letters });
     return this.waiters.until(() => members.snapshot() !== before && members.keyEvents === letters);
+  }
+
+  /** Resolves when it is in force here. */
+  async setPersist(persist: Persist): Promise<void> {
+    const { members } = this.parts;
+    const before = members.snapshot();
+    this.proposeCommandOrThrow({ type: 'persist', persist });
+    return this.waiters.until(() => members.snapshot() !== before && members.persist === persist);
   }
 
   private observe(): MembershipObservation {

@@ -167,6 +167,10 @@ export class Participant {
     this.ecc?.onReport(report);
   }
 
+  endHeartbeats(): void {
+    this.ecc?.endHeartbeats();
+  }
+
   onSpeaker(speaker: Speaker): void {
     this.membership.onSpeaker(speaker);
   }

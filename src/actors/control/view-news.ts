@@ -90,6 +90,7 @@ export function buildView(parts: ViewParts): ClusterView {
     voters: confState.voters,
     clusterVersion: members.version,
     keyEvents: members.keyEvents,
+    persist: members.persist,
     ...(parts.hearsay ?? { heldBackBy: [], redisClusterAddresses: [] }),
   };
   if (founding !== undefined) {

@@ -14,7 +14,16 @@ export function reportOf(
   replicas: Iterable<Pick<Replica, 'report'>>,
   node: Pick<
     DataReport,
-    'mapIndex' | 'packedFrom' | 'freeBytes' | 'mostPlaces' | 'loads' | 'leaving' | 'refillPaused' | 'damaged'
+    | 'mapIndex'
+    | 'packedFrom'
+    | 'freeBytes'
+    | 'mostPlaces'
+    | 'loads'
+    | 'leaving'
+    | 'halting'
+    | 'resumes'
+    | 'refillPaused'
+    | 'damaged'
   >,
   nowMs: number,
 ): DataReport {

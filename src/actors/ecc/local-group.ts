@@ -105,6 +105,15 @@ export class LocalGroup {
     });
   }
 
+  /** Of which this node, at a data position, should have the bytes and has not. */
+  *missingStripes(): IterableIterator<number> {
+    if (this.replica.parity !== undefined || this.parts.spec.m === 0) return;
+    for (let position = 0; position < this.parts.spec.k; position++) {
+      const segments = this.replica.state(position)?.store.table.all() ?? [];
+      for (const { number, state, isRaw } of segments) if (state === 'sealed' && !isRaw) yield number;
+    }
+  }
+
   close(): void {
     this.confirmation?.stop();
     this.recovery.stop();

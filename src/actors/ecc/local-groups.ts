@@ -12,8 +12,10 @@ import {
 } from '../../cluster/cluster-map.js';
 import type { GroupEpoch } from '../../cluster/heartbeat.js';
 import { TransferWatch, type TransferReport } from '../../recovery/transfer-watch.js';
+import { type GroupImage, heldBytesOf } from '../../replication/group-image.js';
 import type { DataMessage } from '../../replication/messages.js';
 import type { GroupParts, NodeParts } from './group-parts.js';
+import type { Inheritance } from './inheritance.js';
 import { LocalGroup } from './local-group.js';
 import type { MeteredPlace } from './load-meter.js';
 import type { SegmentStore } from '../../store/segment-store.js';
@@ -31,6 +33,7 @@ const UPKEEPS_PER_ADOPTION = 20;
 export interface LocalGroupsParts extends NodeParts {
   /** Another core, for tests. */
   readonly newReplica?: typeof newGroupReplica;
+  readonly inheritance: Inheritance;
   /** Between two scrubs of everything that is here; 0: none by itself. */
   readonly scrubIntervalMs: number;
   /** A partition has, or has lost, its service here. */
@@ -55,6 +58,8 @@ export class LocalGroups {
   private readonly slices: Slices;
   /** Those whose upkeep has a place among the slices. */
   private readonly keptUp = new Set<PartitionService>();
+  /** Segments that were damaged on the disk may still be missing. */
+  private lacksInherited = false;
   private stopped = false;
 
   constructor(parts: LocalGroupsParts) {
@@ -140,15 +145,18 @@ export class LocalGroups {
     return this.groups.get(group)?.service(position);
   }
 
-  onMap(map: ClusterMap): void {
-    const { spec } = this.parts;
+  onMap(map: ClusterMap, mapIndex: number): void {
+    const { spec, inheritance } = this.parts;
+    const images = inheritance.settle(spec.clusterId, map, mapIndex);
     for (const group of map.groups) this.leaveOldPlace(group);
     this.map = map;
     for (const group of map.groups) {
       const known = this.groups.get(group.id);
       if (known !== undefined) known.onMap(group);
-      else if (placeOf(group, spec.self.nodeId) >= 0) {
-        const replica = (this.parts.newReplica ?? newGroupReplica)(group, spec);
+      else if (placeOf(group, spec.self.nodeId) >= 0 && !inheritance.isOpen(group.id)) {
+        const inherited = images.get(group.id);
+        const replica = (this.parts.newReplica ?? newGroupReplica)(group, { ...spec, inherited });
+        this.lacksInherited ||= inherited !== undefined;
         this.groups.set(group.id, new LocalGroup(group, replica, this.groupParts));
       }
     }
@@ -254,6 +262,18 @@ export class LocalGroups {
     for (const { recovery } of this.groups.values()) recovery.upkeep();
     if (this.upkeeps++ % UPKEEPS_PER_ADOPTION !== 0 && !this.parts.spec.memory.isShort) return;
     for (const group of this.groups.values()) group.adoptFolded();
+    if (this.lacksInherited) this.mendInherited();
+  }
+
+  /** The scrubber takes only so many at a time, and can do nothing before the others are back. */
+  private mendInherited(): void {
+    this.lacksInherited = false;
+    for (const group of this.groups.values()) {
+      for (const stripe of group.missingStripes()) {
+        this.lacksInherited = true;
+        this.scrubber.suspect(group.id, stripe);
+      }
+    }
   }
 
   /** What is over is removed as fast as it may, and all else at each upkeep. */
@@ -270,6 +290,18 @@ export class LocalGroups {
     this.stopped = true;
     this.scrubber.stop();
     for (const { recovery } of this.groups.values()) recovery.stop();
+  }
+
+  /** After `stop`. Places of which nothing is here are left out. */
+  bequeath(mapIndex: number): readonly GroupImage[] {
+    const { clusterId, self } = this.parts.spec;
+    const images = [...this.replicas()].map((replica) => ({
+      ...replica.bequeath(),
+      clusterId,
+      nodeId: self.nodeId,
+      mapIndex,
+    }));
+    return images.filter((image) => image.lives.length > 0 || heldBytesOf(image) > 0);
   }
 
   private listServices(): void {

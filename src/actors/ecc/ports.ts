@@ -21,6 +21,7 @@ import type { PieceSizes } from '../data/upload-queue.js';
 import type { Haste } from '../recovery/rebuild-scheduler.js';
 import type { RebuildPool } from '../recovery/segment-solver.js';
 import type { Scheduler } from '../runtime/scheduler.js';
+import type { Inheritance } from './inheritance.js';
 import type { newGroupReplica } from './replica.js';
 
 export interface DataPeer {
@@ -105,6 +106,8 @@ export interface ShardStoreParts extends ShardStoreEvents {
   /** Who wants to hear of keys; undefined: nobody ever does. */
   readonly watch?: KeyWatch | undefined;
   readonly files: SnapshotFiles;
+  /** What earlier lives have left on the disk; left out: nothing. */
+  readonly inheritance?: Inheritance;
   /** Most that this node sends to learners, bytes a second; Infinity: as fast as links take it. */
   readonly recoveryRate: number;
   /** For this node: everything that the data side holds. */

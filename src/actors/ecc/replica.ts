@@ -4,6 +4,7 @@ import type { ClusterId } from '../../base/ids.js';
 import { type Group, type GroupMember, placeOf } from '../../cluster/cluster-map.js';
 import type { ValuePacker } from '../../compression/value-packer.js';
 import type { ErasureCodec } from '../../erasure/erasure-codec.js';
+import type { GroupHoldings } from '../../replication/group-image.js';
 import { GroupReplica } from '../../replication/group-replica.js';
 import type { NodeMemory, Pressure } from '../../replication/node-memory.js';
 import type { TransferPace } from '../../replication/transfer-pace.js';
@@ -92,6 +93,8 @@ export interface ReplicaSpec {
   readonly packer: ValuePacker;
   /** Of what is sent to learners. */
   readonly pace: TransferPace;
+  /** Of one replica: what an earlier life has left of its place. */
+  readonly inherited?: GroupHoldings | undefined;
 }
 
 export function newGroupReplica(group: Group, spec: ReplicaSpec): Replica {

@@ -42,6 +42,8 @@ import {
   type RemoveNodeRequest,
   type RemoveUserRequest,
   type RestartNodeRequest,
+  type SetPersistRequest,
+  type StopClusterRequest,
   type ScrubRequest,
   type ScrubResponse,
   type SetUserRequest,
@@ -184,6 +186,13 @@ export class ClientServer {
         await admin.removeNode(nodeId);
         return {};
       }),
+      stopCluster: cluster('stop-cluster', 'admin', async ({ clusterId }: StopClusterRequest) => ({
+        unreached: [...(await admin.stopCluster(clusterId))],
+      })),
+      setPersist: cluster('set-persist', 'admin', async ({ persist }: SetPersistRequest) => {
+        await admin.setPersist(persist);
+        return {};
+      }),
       restartNode: cluster('restart-node', 'admin', async ({ nodeId }: RestartNodeRequest) => {
         await admin.restartNode(nodeId);
         return {};
@@ -307,7 +316,12 @@ function writeNodeReport(report: NodeReport): NodeStatusResponse {
 }
 
 function writeEcc(ecc: EccNodeReport): EccStatus {
-  return { ...ecc, lostGroups: [...ecc.lostGroups], transfers: ecc.transfers.map((transfer) => ({ ...transfer })) };
+  return {
+    ...ecc,
+    persistence: ecc.persistence,
+    lostGroups: [...ecc.lostGroups],
+    transfers: ecc.transfers.map((transfer) => ({ ...transfer })),
+  };
 }
 
 function writeLoss(loss: GroupLossReport): GroupLoss {

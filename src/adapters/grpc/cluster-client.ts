@@ -71,6 +71,20 @@ export async function restartNode(address: string, nodeId: string, timeoutMs: nu
   await change(address, METHODS.restartNode, { nodeId }, timeoutMs, dialer);
 }
 
+/** Resolves with the nodes that have not accepted. @param clusterId empty, except from the node that tells the others */
+export async function stopCluster(
+  address: string,
+  clusterId: string,
+  timeoutMs: number,
+  dialer?: Dialer,
+): Promise<readonly string[]> {
+  return (await change(address, METHODS.stopCluster, { clusterId }, timeoutMs, dialer)).unreached;
+}
+
+export async function setPersist(address: string, persist: string, timeoutMs: number, dialer?: Dialer): Promise<void> {
+  await change(address, METHODS.setPersist, { persist }, timeoutMs, dialer);
+}
+
 export async function fetchLosses(
   address: string,
   timeoutMs: number,

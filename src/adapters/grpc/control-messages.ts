@@ -35,6 +35,7 @@ function writeHeartbeat(heartbeat: Heartbeat): wire.Heartbeat {
     lastIndexes: [...heartbeat.lastIndexes],
     damaged: [...heartbeat.damaged],
     loads: [...heartbeat.loads],
+    resumes: [...heartbeat.resumes],
   };
 }
 

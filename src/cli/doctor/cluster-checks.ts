@@ -3,7 +3,7 @@ import type { ClusterReport, NodeReport } from '../../service/cluster-report.js'
 import { parseAddress } from '../../base/address.js';
 import { asDcacheError, reasonOf, UnsafeAddress } from '../../base/errors.js';
 import { startCommand } from '../start-command.js';
-import { summary } from '../../service/status/sentences.js';
+import { MORE_DISK, smallDisks, summary } from '../../service/status/sentences.js';
 import { checkCertificate, type ShownCertificate } from './certificate-checks.js';
 import { ok, problem, warning, type Finding } from './finding.js';
 
@@ -43,7 +43,7 @@ export async function checkCluster(
     .filter((_, i) => named || isUsed(endpoints[i], report))
     .map((finding) => (isDown(finding, report) ? { ...finding, fix: 'start it, as said below' } : finding));
   const [clocks, certificates] = await Promise.all([checkClocks(report, probe), checkCertificates(report, probe)]);
-  return [...told, checkService(report), ...clocks, ...certificates];
+  return [...told, checkService(report), ...checkStop(report), ...clocks, ...certificates];
 }
 
 /** One finding, and not one for each place of the default layout. */
@@ -85,6 +85,25 @@ function checkService(report: ClusterReport): Finding {
   if (up < needed) return problem('cluster', summary(report), start);
   if (down.length > 0) return warning('cluster', summary(report), start);
   return ok('cluster', summary(report));
+}
+
+/** What a stop of all nodes would lose, though nobody has asked for that. */
+function checkStop(report: ClusterReport): Finding[] {
+  const check = 'values after a stop';
+  const findings = smallDisks(report).map((lack) => warning(check, lack, MORE_DISK));
+  const those = (persist: string | undefined): string =>
+    report.nodes
+      .filter(({ ecc }) => ecc !== undefined && ecc.persistence?.persist === persist)
+      .map(({ nodeId }) => nodeId)
+      .join(', ');
+  if (those(undefined) !== '') {
+    const message = `the release of ${those(undefined)} writes nothing to disk: a stop of all nodes empties the cluster`;
+    findings.push(warning(check, message, 'upgrade one node after the other: dcache cluster restart'));
+  }
+  if (those('off') !== '' && those('stop') !== '') {
+    findings.push(warning(check, `--persist is off at ${those('off')} only`, 'dcache cluster persist stop'));
+  }
+  return findings;
 }
 
 async function checkCertificates({ nodes }: ClusterReport, probe: ClusterProbe): Promise<Finding[]> {

@@ -2,6 +2,7 @@
 import type { RecoveringNode } from '../../recovery/recovery-state.js';
 import type { ClusterReport } from '../cluster-report.js';
 import { explain } from './explanation.js';
+import { MORE_DISK, smallDisks } from './sentences.js';
 import { startCommand } from './start-command.js';
 
 export interface Finding {
@@ -46,6 +47,7 @@ export function findingsOf(
     ...(isWhole
       ? []
       : [{ severity: 'problem', text: `${missing.join('; ') || 'Somebody has to decide'}.`, toDo } as const]),
+    ...smallDisks(report).map((lack): Finding => ({ severity: 'hint', text: `${lack}.`, toDo: [MORE_DISK] })),
     ...slowNodes(nodes, isWhole),
     ...fullNodes(nodes),
     ...hotKeys(busiest),

@@ -4,7 +4,7 @@ import type { MapReport } from '../../cluster/map-report.js';
 import { removedHolders } from '../../cluster/redundancy.js';
 import { describeService } from '../../cluster/service-state.js';
 import { recoveryProgress, type NodeRecovery } from '../../recovery/recovery-progress.js';
-import type { ClusterReport, NodeReport } from '../cluster-report.js';
+import type { ClusterReport, NodeReport, PersistenceReport } from '../cluster-report.js';
 import { stateOf } from './cluster-state.js';
 import { heirsOf } from './node-places.js';
 
@@ -53,6 +53,22 @@ export function recoveryLines(nodes: readonly NodeReport[]): readonly string[] {
     return `${nodeId} refills: ${percent}%, ${refillInWords(progress)}`;
   });
   return [...refilling, ...cannot];
+}
+
+/** Why a node does not serve yet. */
+export const READS_VALUES = 'the node reads its values from its disk';
+export const MORE_DISK = 'give its data folder more room, or write nothing: dcache cluster persist off';
+
+/** "n2 needs 8.0 GiB for its values when it is stopped, and its disk has 1.2 GiB free"; undefined where there is room. */
+export function lackOfDisk(nodeId: string, report: PersistenceReport | undefined): string | undefined {
+  if (report === undefined || report.neededBytes <= report.freeBytes) return undefined;
+  const [needed, free] = [presentBytes(report.neededBytes), presentBytes(report.freeBytes)];
+  return `${nodeId} needs ${needed} for its values when it is stopped, and its disk has ${free} free`;
+}
+
+/** One for each node that lacks room. */
+export function smallDisks({ nodes }: ClusterReport): readonly string[] {
+  return nodes.flatMap(({ nodeId, ecc }) => lackOfDisk(nodeId, ecc?.persistence) ?? []);
 }
 
 /** "2 places of n3 wait: no other node has room for them under its --max-memory"; one for each node that is gone, or would be if it stayed away. */

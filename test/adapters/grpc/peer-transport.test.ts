@@ -170,6 +170,8 @@ describe.each([
     loads: [{ group: 3, bytes: 2 ** 34, processor: 250_000 }],
     packedFrom: 4,
     leaving: true,
+    halting: true,
+    resumes: [{ group: 2, incarnation: 2 ** 47 }],
     refillPaused: true,
     damaged: [{ group: 3, epoch: 4 }],
   };
@@ -197,7 +199,9 @@ describe.each([
           type: 'heartbeat',
           heartbeat: {
             ...FULL_HEARTBEAT,
-            ...(version === 1 ? { mostPlaces: 0, loads: [], packedFrom: 0, zone: '' } : {}),
+            ...(version === 1
+              ? { mostPlaces: 0, loads: [], packedFrom: 0, zone: '', halting: false, resumes: [] }
+              : {}),
           },
         },
         { type: 'heartbeat-reply', reply: FULL_REPLY },
@@ -211,18 +215,15 @@ describe.each([
     },
   );
 
-  test.each([1, 2])(
-    'in cluster version %i a heartbeat that cannot be read ends the connection',
-    async (version) => {
-      const { one, two } = await connectedPair();
-      one.clusterVersion = version;
-      one.transport.sendControl(2, { type: 'heartbeat', heartbeat: { ...FULL_HEARTBEAT, nodeId: 'no id' as NodeId } });
-      await waitFor('it has ended', () => one.unreachable.includes(2));
-      // Of a link only the node that hears logs why.
-      expect(one.refusals).toEqual(newestVersion < 5 ? ['n2: unreadable message: not a node id'] : []);
-      expect(two.control).toEqual([]);
-    },
-  );
+  test.each([1, 2])('in cluster version %i a heartbeat that cannot be read ends the connection', async (version) => {
+    const { one, two } = await connectedPair();
+    one.clusterVersion = version;
+    one.transport.sendControl(2, { type: 'heartbeat', heartbeat: { ...FULL_HEARTBEAT, nodeId: 'no id' as NodeId } });
+    await waitFor('it has ended', () => one.unreachable.includes(2));
+    // Of a link only the node that hears logs why.
+    expect(one.refusals).toEqual(newestVersion < 5 ? ['n2: unreadable message: not a node id'] : []);
+    expect(two.control).toEqual([]);
+  });
 
   test('a peer that is somebody else than expected is not connected to', async () => {
     const [one, two] = [new Peer(1), new Peer(2)];

@@ -18,10 +18,13 @@ import { RecordRefs } from '../../../src/store/record.js';
 import { decodePosition, encodePosition } from '../../../src/store/scan-cursor.js';
 import { copyOfSegment } from '../../../src/store/segment-table.js';
 import type { SegmentStore } from '../../../src/store/segment-store.js';
+import { SlabPool } from '../../../src/store/slab-pool.js';
 import { cutSnapshot, SnapshotLoader } from '../../../src/store/snapshot.js';
 import { decodeFrame, encodeHeader, encodeSegment, type StoreFrame } from '../../../src/store/snapshot-frames.js';
 import { CLUSTER } from '../../cluster/some-members.js';
 import { entry, snapshotAt } from '../../raft/raft-log-contract.js';
+import { someImage } from '../../replication/some-images.js';
+import { fileOf, imageIn } from '../../support/images.js';
 import { patterned, SEED, SMALL_LAYOUT, smallStore } from '../../store/store-fixture.js';
 import { someKey, someValue, someWrite } from '../../support/request-arbitraries.js';
 import type { Target } from '../target.js';
@@ -213,6 +216,13 @@ export const STORE_TARGETS: readonly Target[] = [
       const image = { ...IMAGE, bytes: whole, live, touched: live };
       if (!smallStore().partition.restoreSegment(image)) throw new MalformedBytes('the segment is not taken');
     },
+    isRefusal: isMalformed,
+  },
+  {
+    name: 'file of values',
+    group: 'store',
+    specimens: fc.constant(fileOf(someImage())),
+    read: (file) => void imageIn(file, { pool: new SlabPool(), layout: SMALL_LAYOUT }),
     isRefusal: isMalformed,
   },
   formatTarget({

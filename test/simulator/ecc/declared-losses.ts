@@ -14,7 +14,7 @@ import type { OperationHandle } from '../../checker/recorder.js';
 import { atLeader, pause, reportDefect } from '../administrator.js';
 import { HASH_KEYS, historyKeysOf } from '../hashes.js';
 import type { World } from '../world.js';
-import { lifeOf, type EccCluster } from './ecc-cluster.js';
+import { survivorsOf, type EccCluster } from './ecc-cluster.js';
 import type { MapChange } from './invariants/map-checker.js';
 
 const LOOK_EVERY_MS = 250;
@@ -83,7 +83,7 @@ export class DeclaredLosses {
   private onDeclared(before: Group, after: Group, map: ClusterMap): void {
     const what = `group ${after.id}, epoch ${after.epoch}`;
     this.declared++;
-    const living = before.inSync.filter((member) => lifeOf(this.cluster, member) !== undefined).length;
+    const living = survivorsOf(this.cluster, before).length;
     if (living >= neededMembers(before, map.k)) {
       this.cluster.fail('only what is lost is declared lost', `${what}: ${living} members live`);
     }

@@ -1,5 +1,5 @@
 /** What the checkers of ecc mode share: the lives that run, the map as it is committed, and whom to tell what is broken. */
-import { sameMember, type ClusterMap, type GroupMember } from '../../../src/cluster/cluster-map.js';
+import { sameMember, type ClusterMap, type Group, type GroupMember } from '../../../src/cluster/cluster-map.js';
 import type { EccLife } from './ecc-life.js';
 
 export interface EccCluster {
@@ -10,9 +10,16 @@ export interface EccCluster {
   readonly map: ClusterMap;
   /** Up to which entry of the Raft log it is known what is committed. */
   readonly mapIndex: number;
+  /** Whether a newer life of its node could go on with it (I29). */
+  isOnDisk(group: Group, member: GroupMember): boolean;
   fail(invariant: string, details: string): void;
 }
 
 export function lifeOf({ lives }: EccCluster, member: GroupMember): EccLife | undefined {
   return lives.find(({ self }) => sameMember(self, member));
+}
+
+/** Members in sync that run, or have left all on their disks. */
+export function survivorsOf(cluster: EccCluster, group: Group): readonly GroupMember[] {
+  return group.inSync.filter((member) => lifeOf(cluster, member) !== undefined || cluster.isOnDisk(group, member));
 }

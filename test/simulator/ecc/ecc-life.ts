@@ -1,5 +1,6 @@
 /** One life of a node of ecc mode as the checkers see it from outside: its replicas, its map, its right to answer. */
 import { LeaseReader, type LeaseReaderParts } from '../../../src/actors/control/lease-memory.js';
+import type { Inheritance } from '../../../src/actors/ecc/inheritance.js';
 import { EMPTY_MAP, type ClusterMap, type Group, type GroupMember } from '../../../src/cluster/cluster-map.js';
 import type { NodeMemory } from '../../../src/replication/node-memory.js';
 import type { GroupReplica } from '../../../src/replication/group-replica.js';
@@ -10,6 +11,7 @@ export interface EccLifeParts {
   readonly host: string;
   readonly self: GroupMember;
   readonly thread: SimThread;
+  readonly inheritance: Inheritance;
   /** The newest grant, as it is published. */
   readonly readGrant: LeaseReaderParts['readGrant'];
 }
@@ -18,6 +20,7 @@ export class EccLife {
   readonly host: string;
   readonly self: GroupMember;
   readonly thread: SimThread;
+  readonly inheritance: Inheritance;
   /** By group. */
   readonly replicas = new Map<number, GroupReplica>();
   /** Of the node; undefined until it has a part in a group. */
@@ -30,7 +33,8 @@ export class EccLife {
   /** By group and position: what `states` gave last, since checkers ask after every turn. */
   private readonly seen: (PartitionSeen | undefined)[] = [];
 
-  constructor({ host, self, thread, readGrant }: EccLifeParts) {
+  constructor({ host, self, thread, inheritance, readGrant }: EccLifeParts) {
+    this.inheritance = inheritance;
     this.host = host;
     this.self = self;
     this.thread = thread;

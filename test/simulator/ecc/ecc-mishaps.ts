@@ -4,6 +4,7 @@
  */
 import type { Prng } from '../../../src/base/prng.js';
 import {
+  ALL_STOPPED,
   DOOMING,
   FAULT_BEYOND_PROMISE,
   HARMLESS,
@@ -23,10 +24,20 @@ const LONGEST_UNNOTICED_MS = 2_000;
 const SCRUB_AGAIN_MS = 300;
 const FLIP_TRIES = 20;
 const FLIP_AGAIN_MS = 50;
+const STOP_AGAIN_MS = 50;
+/** About as long as it takes until lives go on. */
+const STOPPED_AGAIN_WITHIN_MS = 1_500;
 
 export function eccMishaps(mode: EccMode): readonly Mishap[] {
   const known = MISHAPS.filter(({ fault }) => mode.faults.includes(fault)).map((mishap) => withinPromise(mode, mishap));
-  return [...known, ...dataLinkMishaps(mode), ...flippedBits(mode), ...severalAtOnce(mode), beyondPromise(mode)];
+  return [
+    ...known,
+    ...dataLinkMishaps(mode),
+    ...flippedBits(mode),
+    ...severalAtOnce(mode),
+    allStopped(mode),
+    beyondPromise(mode),
+  ];
 }
 
 function withinPromise({ oracle }: EccMode, mishap: Mishap): Mishap {
@@ -224,6 +235,43 @@ function severalAtOnce({ oracle }: EccMode): readonly Mishap[] {
       },
     },
   ];
+}
+
+/** By `cluster stop`, or by signals in any order, as soon as nobody's memory is lost. Some are stopped once more just after they have come back. */
+function allStopped({ oracle }: EccMode): Mishap {
+  const strike = (context: MishapContext): void => {
+    const { prng, world } = context;
+    const soon = (withinMs: number, task: () => void): void =>
+      void world.time.after(prng.between(0, withinMs), () => {
+        if (world.time.nowMs < world.parameters.safetyMs) task();
+      });
+    if (!oracle.lacksNobody) return soon(STOP_AGAIN_MS, () => strike(context));
+    world.faults.add(ALL_STOPPED);
+    const living = world.nodes.filter(({ life }) => life !== undefined);
+    const how = prng.pick(['stop', 'leave'] as const);
+    const [stopWithinMs, startWithinMs] = [prng.pick([0, 50, 800]), prng.pick([0, 300, 1_500])];
+    const start = (node: SimNode): void => {
+      node.start();
+      if (prng.chance(1, 3)) soon(STOPPED_AGAIN_WITHIN_MS, () => node.stop(() => start(node)));
+    };
+    let left = living.length;
+    const onStopped = (node: SimNode): void => {
+      if (world.time.nowMs >= world.parameters.safetyMs) node.start();
+      else if (--left === 0) for (const each of living) soon(startWithinMs, () => start(each));
+    };
+    for (const node of living) {
+      oracle.doom(node);
+      soon(stopWithinMs, () => node[how](() => onStopped(node)));
+    }
+  };
+  return {
+    fault: ALL_STOPPED,
+    counted: 'when it happens',
+    strike: (context) => {
+      strike(context);
+      return true;
+    },
+  };
 }
 
 /** More than m processes end at once, up to all of them. */

@@ -2,7 +2,7 @@
 import { chooseKernel } from '../../../src/adapters/codec-pool/xor-kernels.js';
 import type { ControlEvent } from '../../../src/actors/control/events.js';
 import type { Prng } from '../../../src/base/prng.js';
-import { sameMember, type ClusterMap, type Group } from '../../../src/cluster/cluster-map.js';
+import { sameMember, type ClusterMap, type Group, type GroupMember } from '../../../src/cluster/cluster-map.js';
 import type { Heartbeat } from '../../../src/cluster/heartbeat.js';
 import { erasureCode } from '../../../src/erasure/erasure-code.js';
 import { ErasureCodec } from '../../../src/erasure/erasure-codec.js';
@@ -41,6 +41,7 @@ import { StateChecker } from './invariants/state-checker.js';
 import { LossOracle } from './loss-oracle.js';
 import { SegmentFlips } from './segment-flips.js';
 import { unevenZones } from './sim-zones.js';
+import { ValueFolders } from './value-folders.js';
 import { leftoversIn } from '../../support/leftovers.js';
 
 /** A rebuild of everything costs too much to be done after every event. */
@@ -60,6 +61,7 @@ const COUNTED_COMMANDS = [
   'promote',
   'replace-holder',
   'begin-move',
+  'resume',
 ] as const;
 
 const { kernel } = chooseKernel();
@@ -78,6 +80,7 @@ export class EccMode implements SimMode, EccCluster {
   /** By host, of the life that runs. */
   private readonly planes = new Map<string, EccSimPlane>();
   private running: readonly EccLife[] = [];
+  private readonly folders: ValueFolders;
   private readonly maps: MapChecker;
   private readonly leases: LeaseChecker;
   private readonly absences: AbsenceChecker;
@@ -118,6 +121,7 @@ export class EccMode implements SimMode, EccCluster {
       hostAt: (address) => world.hostAt(address),
       fail: (invariant, details) => this.fail(invariant, details),
     });
+    this.folders = new ValueFolders(world, ecc.layout, this.prng.fork());
     this.leases = new LeaseChecker(this, !ecc.clocksStandStill);
     const isTakenOut = (host: string): boolean =>
       world.nodes.some((node) => node.host === host && node.hasBeenTakenOut);
@@ -191,6 +195,10 @@ export class EccMode implements SimMode, EccCluster {
     return this.maps.index;
   }
 
+  isOnDisk(group: Group, member: GroupMember): boolean {
+    return this.folders.has(group, member);
+  }
+
   fail(invariant: string, details: string): void {
     this.world.invariants.fail(invariant, details);
   }
@@ -206,9 +214,9 @@ export class EccMode implements SimMode, EccCluster {
   }
 
   newPlane(parts: PlaneParts): PlaneSetup {
-    const { world, ecc, net, codec, logs, shards } = this;
+    const { world, ecc, net, codec, logs, shards, folders } = this;
     const onRebuild = (): void => void this.rebuilds++;
-    const plane = new EccSimPlane({ world, ecc, net, codec, logs, shards, onRebuild }, parts);
+    const plane = new EccSimPlane({ world, ecc, net, codec, logs, shards, folders, onRebuild }, parts);
     this.planes.set(parts.host, plane);
     this.onLives();
     return plane.setup;
@@ -253,6 +261,8 @@ export class EccMode implements SimMode, EccCluster {
     const plane = this.planes.get(host);
     if (plane === undefined) return;
     this.logs.onEnded(plane.life);
+    // Checkers know a flipped bit by the memory that it is in.
+    if (!this.oracle.isDamaged(host)) plane.save(this.oracle.needs(host));
     this.flips.onEnded(host);
     this.segmentFlips.onEnded(host);
     this.planes.delete(host);

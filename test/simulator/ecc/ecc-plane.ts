@@ -26,6 +26,7 @@ import { SimDataLinks } from './data-links.js';
 import type { DataNet } from './data-net.js';
 import { EccLife } from './ecc-life.js';
 import { zoneOfHost } from './sim-zones.js';
+import type { ValueFolders } from './value-folders.js';
 import type { LogChecker } from './invariants/log-checker.js';
 import type { ShardChecker } from './invariants/shard-checker.js';
 import { SIM_PIECES } from '../piece-sizes.js';
@@ -76,6 +77,7 @@ export interface EccPlaneParts {
   readonly codec: ErasureCodec;
   readonly logs: LogChecker;
   readonly shards: ShardChecker;
+  readonly folders: ValueFolders;
   /** A segment is rebuilt because somebody needs it. */
   readonly onRebuild: () => void;
 }
@@ -84,16 +86,25 @@ export class EccSimPlane implements SimPlane {
   readonly life: EccLife;
   readonly links: SimDataLinks;
   readonly setup: PlaneSetup;
+  /** The process ends: it writes its values if it was stopped. */
+  readonly save: (isNeeded: boolean) => void;
   private readonly side: ShardStore;
+  private isStopped = false;
 
-  constructor({ world, ecc, net, codec, logs, shards, onRebuild }: EccPlaneParts, parts: PlaneParts) {
-    const { host, speaker, thread, prng, clock, disk, memoryRules } = parts;
+  constructor({ world, ecc, net, codec, logs, shards, folders, onRebuild }: EccPlaneParts, parts: PlaneParts) {
+    const { host, speaker, thread, prng, clock, disk } = parts;
+    const memoryRules = folders.memoryRulesFor(disk, parts.memoryRules);
     const { nodeId, incarnation } = speaker;
     assert(isIncarnation(incarnation), 'an incarnation is drawn from its range');
     const self = { nodeId, incarnation };
     const memory = newLeaseMemory();
-    this.life = new EccLife({ host, self, thread, readGrant: leaseReader(memory) });
+    const inheritance = folders.read(disk, self);
+    this.life = new EccLife({ host, self, thread, inheritance, readGrant: leaseReader(memory) });
+    this.save = (isNeeded) => {
+      if (this.isStopped) folders.write(disk, this.side.bequeath(), isNeeded);
+    };
     this.side = new ShardStore({
+      inheritance,
       self,
       scheduler: thread,
       wallMs: () => clock.nowMs(),
@@ -158,6 +169,7 @@ export class EccSimPlane implements SimPlane {
           groupsPerNode: ecc.groupsPerNode,
           replaceAfterMs: ecc.replaceAfterMs,
           zone: zoneOfHost(host, ecc.zones),
+          resumes: inheritance.lives,
         },
       },
       controlParts: { publishLease: leasePublisher(memory) },
@@ -192,6 +204,7 @@ export class EccSimPlane implements SimPlane {
   }
 
   stop(): void {
+    this.isStopped = true;
     this.side.stop();
     void this.links.close();
   }

@@ -6,7 +6,7 @@
 import type { Group } from '../../../src/cluster/cluster-map.js';
 import type { SimNode } from '../node.js';
 import type { World } from '../world.js';
-import { lifeOf, type EccCluster } from './ecc-cluster.js';
+import { lifeOf, survivorsOf, type EccCluster } from './ecc-cluster.js';
 import { mapCommandOf } from './invariants/map-checker.js';
 
 /** What a disturbance does to heartbeats and links may have an effect for so long after it. */
@@ -44,6 +44,26 @@ export class LossOracle {
       const lost = new Set(victims.filter((node) => this.isMember(group, node.host)).map(({ host }) => host));
       return lost.size === 0 || this.outOfSync(group, lost) <= this.spare(group);
     });
+  }
+
+  /** Nobody who is in sync has lost anything, or is about to. */
+  get lacksNobody(): boolean {
+    const { groups } = this.cluster.map;
+    return groups.length > 0 && groups.every((group) => this.deadIn(group).size === 0);
+  }
+
+  /** Whether some group would be lost if the host, which ends now, left nothing. */
+  needs(host: string): boolean {
+    return this.cluster.map.groups.some((group) => {
+      const others = survivorsOf(this.cluster, group).filter(
+        ({ nodeId }) => nodeId !== host && !this.isDamaged(nodeId),
+      );
+      return this.isMember(group, host) && group.inSync.length - others.length > this.spare(group);
+    });
+  }
+
+  isDamaged(host: string): boolean {
+    return (this.damaged.get(host) ?? 0) > 0;
   }
 
   /** Whether all these may be held up now, so that others may take them for gone. */
@@ -84,7 +104,7 @@ export class LossOracle {
   look(): void {
     if (this.isPlanned) return;
     for (const group of this.cluster.map.groups) {
-      const living = group.inSync.filter((member) => lifeOf(this.cluster, member) !== undefined).length;
+      const living = survivorsOf(this.cluster, group).length;
       if (living < this.cluster.map.k) this.tooMuch ??= `${living} members of group ${group.id} are left`;
     }
   }
@@ -112,8 +132,9 @@ export class LossOracle {
 
   private deadIn(group: Group): ReadonlySet<string> {
     const dead = group.inSync.filter((member) => {
-      const isDamaged = (this.damaged.get(member.nodeId) ?? 0) > 0;
-      return isDamaged || this.doomed.has(member.nodeId) || lifeOf(this.cluster, member) === undefined;
+      return (
+        this.isDamaged(member.nodeId) || this.doomed.has(member.nodeId) || lifeOf(this.cluster, member) === undefined
+      );
     });
     return new Set(dead.map(({ nodeId }) => nodeId));
   }

@@ -449,6 +449,27 @@ export const ECC_MUTATIONS = [
     put: 'this.lookedThroughIndex >= 0 ?',
   },
   {
+    name: 'image-without-its-last-entries',
+    breaks: 'I29: an image has all that its life has acknowledged',
+    file: 'src/replication/group-roles.ts',
+    find: 'log.slice(appliedIndex + 1, log.lastIndex, Infinity)',
+    put: 'log.slice(appliedIndex + 1, appliedIndex, Infinity)',
+  },
+  {
+    name: 'heir-without-an-image',
+    breaks: 'I29: a life goes on only from its own image',
+    file: 'src/cluster/observations.ts',
+    find: 'return resumes.some((life) => life.group === id && life.incarnation === member.incarnation);',
+    put: 'return id >= resumes.length * 0 && (nodes.get(member.nodeId) ?? member).incarnation !== member.incarnation;',
+  },
+  {
+    name: 'image-given-up-by-an-old-map',
+    breaks: 'I29: an image waits until the map has decided on it',
+    file: 'src/replication/group-image.ts',
+    find: 'mapIndex < image.mapIndex || (named',
+    put: 'mapIndex < image.mapIndex && (named',
+  },
+  {
     name: 'memory-sums-kept-through-a-change',
     breaks: 'memory is accounted for exactly: a sum is kept only while nobody is at work in the group',
     file: 'src/replication/kept-sums.ts',

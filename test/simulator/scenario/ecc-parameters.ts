@@ -6,7 +6,7 @@ import { partitionOfSlot, slotOf } from '../../../src/cluster/slots.js';
 import { MAX_SEGMENTS, SegmentLayout } from '../../../src/store/layout.js';
 import { leastCapBytes } from '../../../src/replication/memory-reserve.js';
 import { NO_CAP, type EvictionPolicy, type MemoryRules } from '../../../src/store/memory-cap.js';
-import { isOfTrouble, strikesOf, TROUBLES, ZONE_CRASHED, type Trouble } from '../fault-counts.js';
+import { ALL_STOPPED, isOfTrouble, strikesOf, TROUBLES, ZONE_CRASHED, type Trouble } from '../fault-counts.js';
 import { drawAddresses } from './address-parameters.js';
 import type { Draw } from './draw.js';
 import { drawFaults, drawKinds, drawStrikes, type FaultParameters, type Strike } from './fault-parameters.js';
@@ -63,7 +63,8 @@ export function drawEccParameters(draw: Draw): Parameters {
   const tickMs = draw.one('tick', 30, 50);
   const electionTicks = draw.one('election ticks', 8, 10);
   const calmMs = draw.one('calm', 0, 1_000, 1_500);
-  const safetyMs = calmMs + draw.one('safety phase', 1_500, 3_000, 5_000);
+  const stopsAll = draw.percent('all nodes are stopped', 36);
+  const safetyMs = calmMs + draw.one('safety phase', 1_500, 3_000, 5_000) + (stopsAll ? AFTER_STOP_MS : 0);
   const eviction = drawEviction(draw, code);
   const groupsPerNode = eviction === undefined ? draw.one('groups a node', 1, 1, 1, 4) : 1;
   // Where values are evicted, members are to be out meanwhile.
@@ -98,6 +99,7 @@ export function drawEccParameters(draw: Draw): Parameters {
     strikes: [
       ...drawStrikes(draw, faults, nodes, { fromMs: calmMs, untilMs: safetyMs }),
       ...(loss === undefined ? [] : [drawLoss(draw, calmMs, safetyMs)]),
+      ...(stopsAll ? [drawStop(draw, calmMs, safetyMs)] : []),
       ...(hasZones ? drawZoneLosses(draw, nodes, calmMs, safetyMs) : []),
     ],
     maxHopMs: drawHopMs(draw),
@@ -162,6 +164,14 @@ function drawEviction(draw: Draw, { k, m }: Code): Eviction | undefined {
 function drawLoss(draw: Draw, calmMs: number, safetyMs: number): Strike {
   const atMs = draw.between('time of the loss', calmMs + 500, Math.max(calmMs + 500, safetyMs - 200));
   return { atMs, fault: 'more lost than is promised', victim: 0, seed: draw.stream('loss').uint32() };
+}
+
+/** For the nodes to come back, and clients to ask them. */
+const AFTER_STOP_MS = 2_500;
+
+function drawStop(draw: Draw, calmMs: number, safetyMs: number): Strike {
+  const atMs = draw.between('time of the stop', calmMs + 1_000, safetyMs - AFTER_STOP_MS);
+  return { atMs, fault: ALL_STOPPED, victim: 0, seed: draw.stream('stop').uint32() };
 }
 
 /** Some, since a zone crashes only where that is borne just then. */

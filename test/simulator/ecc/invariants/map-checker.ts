@@ -1,6 +1,6 @@
 /**
  * I3 and I11: the cluster map changes by committed commands alone, the same on all nodes; a removal leaves k in sync; whoever is in
- * a new configuration was in the old one, or a declared learner of it. I17 and I18: a node has one place in a group, and a place that moves
+ * a new configuration was in the old one, a declared learner of it, or an heir. I17 and I18: a node has one place in a group, and a place that moves
  * leaves nobody out for a moment.
  */
 import { ENTRY_KIND } from '../../../../src/base/entry-kind.js';
@@ -139,7 +139,8 @@ export class MapChecker {
         );
       const place = after.holders.indexOf(member.nodeId);
       const beginsEmpty = command.type === 'accept-loss' && after.logStarts[place] === before.versionFloor;
-      if (!isDeclared && !beginsEmpty)
+      const isHeir = command.type === 'resume' && before.inSync.some(({ nodeId }) => nodeId === member.nodeId);
+      if (!isDeclared && !beginsEmpty && !isHeir)
         this.fail('I11: members were members or declared learners', `${member.nodeId} by ${what}`);
     }
   }

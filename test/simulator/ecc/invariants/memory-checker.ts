@@ -35,7 +35,8 @@ export class MemoryChecker {
       this.checkIndex(life, name, state.store);
       this.looked++;
     }
-    const pool = life.memory?.pool;
+    // What waits to be inherited is in the pool, and in no replica.
+    const pool = life.inheritance.isSettled ? life.memory?.pool : undefined;
     if (pool !== undefined) this.expect(life, 'blocks of the pool', pool.blockBytes - pool.lingeringBytes, blockBytes);
   }
 

@@ -131,6 +131,16 @@ export interface EccStatus {
   mostPlaces: number;
   /** What fails together with the node: that of --zone, or its machine; empty from a node of release 0.1.0. */
   zone: string;
+  /** Left out by a node of a release before 0.3.0, which writes nothing. */
+  persistence: PersistenceStatus | undefined;
+}
+
+export interface PersistenceStatus {
+  /** "stop" or "off" */
+  persist: string;
+  /** On its disk, when the node is stopped: its memory cap or, without one, what it holds. 0 with "off". */
+  neededBytes: number;
+  freeBytes: number;
 }
 
 /** Bytes of sealed segments of one partition, for one learner. */
@@ -302,6 +312,24 @@ export interface RestartNodeRequest {
 }
 
 export interface RestartNodeResponse {
+}
+
+export interface StopClusterRequest {
+  /** From the node that tells the others: only the asked one stops, if it is of this cluster. */
+  clusterId: string;
+}
+
+export interface StopClusterResponse {
+  /** Nodes that have not accepted: they are down, or still run. */
+  unreached: string[];
+}
+
+export interface SetPersistRequest {
+  /** "stop" or "off" */
+  persist: string;
+}
+
+export interface SetPersistResponse {
 }
 
 export interface AcceptLossRequest {
@@ -1326,6 +1354,7 @@ function createBaseEccStatus(): EccStatus {
     refillPauseMs: 0,
     mostPlaces: 0,
     zone: "",
+    persistence: undefined,
   };
 }
 
@@ -1367,6 +1396,9 @@ export const EccStatus: MessageFns<EccStatus> = {
     }
     if (message.zone !== "") {
       writer.uint32(146).string(message.zone);
+    }
+    if (message.persistence !== undefined) {
+      PersistenceStatus.encode(message.persistence, writer.uint32(154).fork()).join();
     }
     return writer;
   },
@@ -1480,6 +1512,82 @@ export const EccStatus: MessageFns<EccStatus> = {
             }
 
             message.zone = reader.string();
+            continue;
+          }
+          case 19: {
+            if (tag !== 154) {
+              break;
+            }
+
+            message.persistence = PersistenceStatus.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBasePersistenceStatus(): PersistenceStatus {
+  return { persist: "", neededBytes: 0, freeBytes: 0 };
+}
+
+export const PersistenceStatus: MessageFns<PersistenceStatus> = {
+  encode(message: PersistenceStatus, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.persist !== "") {
+      writer.uint32(10).string(message.persist);
+    }
+    if (message.neededBytes !== 0) {
+      writer.uint32(16).uint64(message.neededBytes);
+    }
+    if (message.freeBytes !== 0) {
+      writer.uint32(24).uint64(message.freeBytes);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): PersistenceStatus {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBasePersistenceStatus();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.persist = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.neededBytes = longToNumber(reader.uint64());
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.freeBytes = longToNumber(reader.uint64());
             continue;
           }
         }
@@ -3003,6 +3111,179 @@ export const RestartNodeResponse: MessageFns<RestartNodeResponse> = {
   },
 };
 
+function createBaseStopClusterRequest(): StopClusterRequest {
+  return { clusterId: "" };
+}
+
+export const StopClusterRequest: MessageFns<StopClusterRequest> = {
+  encode(message: StopClusterRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.clusterId !== "") {
+      writer.uint32(10).string(message.clusterId);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): StopClusterRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseStopClusterRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.clusterId = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseStopClusterResponse(): StopClusterResponse {
+  return { unreached: [] };
+}
+
+export const StopClusterResponse: MessageFns<StopClusterResponse> = {
+  encode(message: StopClusterResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.unreached) {
+      writer.uint32(10).string(v!);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): StopClusterResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseStopClusterResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.unreached.push(reader.string());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseSetPersistRequest(): SetPersistRequest {
+  return { persist: "" };
+}
+
+export const SetPersistRequest: MessageFns<SetPersistRequest> = {
+  encode(message: SetPersistRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.persist !== "") {
+      writer.uint32(10).string(message.persist);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): SetPersistRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseSetPersistRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.persist = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseSetPersistResponse(): SetPersistResponse {
+  return {};
+}
+
+export const SetPersistResponse: MessageFns<SetPersistResponse> = {
+  encode(_: SetPersistResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): SetPersistResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseSetPersistResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
 function createBaseAcceptLossRequest(): AcceptLossRequest {
   return { dryRun: false, losses: [] };
 }
@@ -4119,6 +4400,24 @@ export const ClusterDefinition = {
       requestType: RestartNodeRequest as typeof RestartNodeRequest,
       requestStream: false,
       responseType: RestartNodeResponse as typeof RestartNodeResponse,
+      responseStream: false,
+      options: {},
+    },
+    /** All nodes stop together, and none leaves its groups. Answered when they have accepted. Any node takes it to the others. */
+    stopCluster: {
+      name: "StopCluster",
+      requestType: StopClusterRequest as typeof StopClusterRequest,
+      requestStream: false,
+      responseType: StopClusterResponse as typeof StopClusterResponse,
+      responseStream: false,
+      options: {},
+    },
+    /** ecc mode: what all nodes write of their values from now on. Any node takes it to the leader. */
+    setPersist: {
+      name: "SetPersist",
+      requestType: SetPersistRequest as typeof SetPersistRequest,
+      requestStream: false,
+      responseType: SetPersistResponse as typeof SetPersistResponse,
       responseStream: false,
       options: {},
     },

@@ -100,6 +100,15 @@ export interface Heartbeat {
   loads: PlaceLoad[];
   /** No value that it leads is compressed with a dictionary of a lower number, nor will be; 0 from a node that does not know. */
   packedFrom: number;
+  /** It takes no more requests and is about to end. */
+  halting: boolean;
+  resumes: SavedLife[];
+}
+
+/** An earlier life of a node, of which all that it held of a group has been read from the disk. */
+export interface SavedLife {
+  group: number;
+  incarnation: number;
 }
 
 /** What a place costs its holder. */
@@ -809,6 +818,8 @@ function createBaseHeartbeat(): Heartbeat {
     zone: "",
     loads: [],
     packedFrom: 0,
+    halting: false,
+    resumes: [],
   };
 }
 
@@ -867,6 +878,12 @@ export const Heartbeat: MessageFns<Heartbeat> = {
     }
     if (message.packedFrom !== 0) {
       writer.uint32(144).uint64(message.packedFrom);
+    }
+    if (message.halting !== false) {
+      writer.uint32(152).bool(message.halting);
+    }
+    for (const v of message.resumes) {
+      SavedLife.encode(v!, writer.uint32(162).fork()).join();
     }
     return writer;
   },
@@ -1026,6 +1043,79 @@ export const Heartbeat: MessageFns<Heartbeat> = {
             }
 
             message.packedFrom = longToNumber(reader.uint64());
+            continue;
+          }
+          case 19: {
+            if (tag !== 152) {
+              break;
+            }
+
+            message.halting = reader.bool();
+            continue;
+          }
+          case 20: {
+            if (tag !== 162) {
+              break;
+            }
+
+            message.resumes.push(SavedLife.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseSavedLife(): SavedLife {
+  return { group: 0, incarnation: 0 };
+}
+
+export const SavedLife: MessageFns<SavedLife> = {
+  encode(message: SavedLife, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.group !== 0) {
+      writer.uint32(8).uint32(message.group);
+    }
+    if (message.incarnation !== 0) {
+      writer.uint32(16).uint64(message.incarnation);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): SavedLife {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseSavedLife();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.group = reader.uint32();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.incarnation = longToNumber(reader.uint64());
             continue;
           }
         }

@@ -1,0 +1,82 @@
+/**
+ * All that a node held of one group when it was stopped, taken out of its roles: what is written to its disk (image-codec.ts), and what the next
+ * process has until the map says what that is good for (docs/replication.md, I29). An image owns the memory in it.
+ */
+import type { ClusterId, Incarnation, NodeId } from '../base/ids.js';
+import { type Group, type GroupMember, placeOf } from '../cluster/cluster-map.js';
+import type { PartitionStore } from '../store/partition-store.js';
+import type { SlabPool } from '../store/slab-pool.js';
+import type { EntryHeader } from './entry-codec.js';
+import type { LogEntry } from './messages.js';
+import type { LooseShards } from './parity-shards.js';
+import type { SegmentCandidates } from './reusable-segments.js';
+
+/** As a backup has it. */
+export interface PartitionImage {
+  readonly position: number;
+  /** The state at `appliedIndex`. */
+  readonly store: PartitionStore;
+  readonly appliedIndex: number;
+  /** Of the entry at `appliedIndex`. */
+  readonly appliedEpoch: number;
+  readonly header: EntryHeader;
+  /** Behind it. They may have been acknowledged, and be committed. */
+  readonly entries: readonly LogEntry[];
+}
+
+/** What the roles in a group leave. */
+export interface GroupHoldings {
+  readonly group: number;
+  readonly place: number;
+  /** Of the group, then. */
+  readonly logStarts: readonly number[];
+  /** Of which this is all that they have acknowledged. None: there are only bytes, which a learner need not be sent. */
+  readonly lives: readonly Incarnation[];
+  /** Empty without lives. */
+  readonly partitions: readonly PartitionImage[];
+  readonly parity: LooseShards;
+  readonly kept: SegmentCandidates;
+}
+
+export interface GroupImage extends GroupHoldings {
+  readonly clusterId: ClusterId;
+  readonly nodeId: NodeId;
+  /** Up to which the map was applied: maps before it are history, which a node goes through when it starts. */
+  readonly mapIndex: number;
+}
+
+/** Whether it is still open if `self` will go on with a life of the image. @param group as of `mapIndex` */
+export function isUndecided(image: GroupImage, group: Group, mapIndex: number, self: GroupMember): boolean {
+  // A learner may have been declared, and be promoted after its end.
+  const named = [...group.inSync, ...group.joining].find(({ nodeId }) => nodeId === self.nodeId)?.incarnation;
+  if (named === self.incarnation) return false;
+  return mapIndex < image.mapIndex || (named !== undefined && image.lives.includes(named));
+}
+
+/** Whether it is of the place that its node has now, and of nothing that has begun empty since. */
+export function fitsPlace({ nodeId, place, logStarts }: GroupImage, group: Group): boolean {
+  const isHeld = (position: number): boolean => position === place || place >= logStarts.length;
+  const hasBegunAnew = group.logStarts.some((start, position) => isHeld(position) && start !== logStarts[position]);
+  return placeOf(group, nodeId) === place && !hasBegunAnew;
+}
+
+/** Memory that is in it. */
+export function heldBytesOf({ partitions, parity, kept }: GroupHoldings): number {
+  let bytes = kept.heldBytes;
+  for (const { block } of parity.shards) bytes += block.bytes.length;
+  for (const { store } of partitions) {
+    bytes += store.index.heldBytes + store.table.overheadBytes;
+    for (const segment of store.table.all()) bytes += segment.heldBytes;
+  }
+  return bytes;
+}
+
+/** Gives its memory back. */
+export function discard(
+  { partitions, parity, kept }: Pick<GroupHoldings, 'partitions' | 'parity' | 'kept'>,
+  pool: SlabPool,
+): void {
+  for (const { store } of partitions) store.clear();
+  for (const { block } of parity.shards) pool.free(block);
+  kept.clear();
+}

@@ -1,0 +1,278 @@
+/**
+ * The image of a group as a file. On disk, so a change takes a new format number. Integers are varints; a list is its length and its items.
+ *
+ *   file      := frame(head) partition* frame(contents) block*
+ *   frame     := length(4 bytes) hash(4 bytes) payload, filled up to a multiple of 8
+ *   head      := format(1 byte) clusterId nodeId mapIndex group place logStart* life* numberOfPartitions
+ *   partition := frame(begin (epoch entry)*) frame(facts isRaw(1 byte))*        as a learner is sent them (transfer-codec.ts); facts of each sealed segment
+ *   contents  := kept:(number serial length checksum)* shards:(number hash (position checksum)*)* owed:(position number checksum)*
+ *   block     := the bytes of each raw segment, each kept one and each shard, in that order
+ *
+ * Frames say what there is, and a file is worth nothing without one of them. Blocks are nearly all of it, and each stands for itself: one that is
+ * damaged or cut off is left out, and is had from parity like one that has gone bad in memory.
+ */
+import { ByteReader, MalformedBytes } from '../base/byte-reader.js';
+import { ByteWriter } from '../base/byte-writer.js';
+import { EMPTY_BYTES } from '../base/bytes.js';
+import { isClusterId } from '../base/ids.js';
+import { readFormat, readIncarnation, readNodeId, writeList, writeNodeId } from '../cluster/field-codec.js';
+import { hashBytes } from '../store/byte-hash.js';
+import { FIRST_TAG, IndexCursor } from '../store/hash-index.js';
+import { seedOfCluster, SipKeyHash } from '../store/key-hash.js';
+import { type SegmentLayout, segmentOf } from '../store/layout.js';
+import { PartitionStore } from '../store/partition-store.js';
+import { factsOf } from '../store/segment-table.js';
+import type { SlabPool } from '../store/slab-pool.js';
+import { decodeHeader, encodeHeader } from './entry-codec.js';
+import { discard, type GroupImage, type PartitionImage } from './group-image.js';
+import type { LooseShard, OwedSegment } from './parity-shards.js';
+import { SegmentCandidates } from './reusable-segments.js';
+import { readBegin, readFacts, readList, writeBegin, writeFacts } from './transfer-codec.js';
+import { openImages } from './transfer-stream.js';
+
+const FORMAT = 1;
+const FRAME_HEAD_BYTES = 8;
+
+/** The pieces of the file, in order. Blocks are views of the image's memory. */
+export function* encodeImage(image: GroupImage): Generator<Uint8Array, void> {
+  const { partitions, parity, kept } = image;
+  yield frame((writer) => {
+    writer.uint8(FORMAT).lengthAndBytes(new TextEncoder().encode(image.clusterId));
+    writeNodeId(writer, image.nodeId);
+    writer.varint(image.mapIndex).varint(image.group).varint(image.place);
+    for (const list of [image.logStarts, image.lives]) writeList(writer, list, (number) => writer.varint(number));
+    writer.varint(partitions.length);
+  });
+  const blocks: Uint8Array[] = [];
+  for (const partition of partitions) yield* encodePartition(image.group, partition, blocks);
+  const hashes = new Map<number, number>();
+  for (const { number, block } of parity.shards) {
+    hashes.set(number, hashBytes(block.bytes, block.bytes.length, 0));
+    // Whoever writes gets a turn.
+    yield EMPTY_BYTES;
+  }
+  yield frame((writer) => {
+    writeList(writer, kept.all(), ({ number, serial, bytes, checksum }) => {
+      writer.varint(number).varint(serial).varint(bytes.length).int32(checksum);
+      blocks.push(bytes);
+    });
+    writeList(writer, parity.shards, ({ number, block, contributions }) => {
+      writer.varint(number).int32(hashes.get(number) ?? 0);
+      writeList(writer, contributions, ({ position, checksum }) => writer.varint(position).int32(checksum));
+      blocks.push(block.bytes);
+    });
+    writeList(writer, parity.owed, ({ position, number, checksum }) =>
+      writer.varint(position).varint(number).int32(checksum),
+    );
+  });
+  yield* blocks;
+}
+
+/** @param blocks gets the bytes of its raw segments */
+function* encodePartition(group: number, partition: PartitionImage, blocks: Uint8Array[]): Generator<Uint8Array, void> {
+  const { position, store, appliedIndex: index, appliedEpoch: indexEpoch, entries } = partition;
+  const cut = { group, position, joinIndex: 0, index };
+  const sealed = store.sealedListings();
+  yield frame((writer) => {
+    const start = { opened: store.table.opened, open: openImages(store), headless: store.headless.list() };
+    const header = encodeHeader(partition.header);
+    writeBegin(writer, { type: 'transfer-begin', ...cut, ...start, epoch: 0, indexEpoch, header, sealed });
+    writeList(writer, entries, ({ epoch, bytes }) => writer.varint(epoch).lengthAndBytes(bytes));
+  });
+  const recordsOf = recordsBySegment(store);
+  for (const { number } of sealed) {
+    const segment = store.table.get(number);
+    const { length, isRaw, bytes } = segment;
+    if (isRaw && length > 0) blocks.push(bytes.subarray(0, length));
+    yield frame((writer) => {
+      writeFacts(writer, {
+        type: 'transfer-facts',
+        ...cut,
+        facts: factsOf(segment),
+        length,
+        records: recordsOf(number),
+      });
+      writer.uint8(isRaw ? 1 : 0);
+    });
+  }
+}
+
+/** Tags and locations out of the index, which has them also of segments whose bytes are elsewhere. A counting sort. */
+function recordsBySegment({ index, table }: PartitionStore): (number: number) => Int32Array {
+  const cursor = new IndexCursor();
+  const starts = new Uint32Array(table.limit + 1);
+  for (let more = index.seek(cursor, FIRST_TAG); more; more = index.advance(cursor)) {
+    const next = segmentOf(cursor.location) + 1;
+    starts[next] = (starts[next] ?? 0) + 2;
+  }
+  for (let number = 1; number < starts.length; number++)
+    starts[number] = (starts[number] ?? 0) + (starts[number - 1] ?? 0);
+  const ends = starts.slice();
+  const records = new Int32Array(2 * index.size);
+  for (let more = index.seek(cursor, FIRST_TAG); more; more = index.advance(cursor)) {
+    const number = segmentOf(cursor.location);
+    const at = ends[number] ?? 0;
+    records[at] = cursor.tag;
+    records[at + 1] = cursor.location;
+    ends[number] = at + 2;
+  }
+  return (number) => records.subarray(starts[number], ends[number]);
+}
+
+function frame(write: (writer: ByteWriter) => void): Uint8Array {
+  const writer = new ByteWriter().skip(FRAME_HEAD_BYTES);
+  write(writer);
+  const bytes = writer.align(FRAME_HEAD_BYTES).finish();
+  const length = bytes.length - FRAME_HEAD_BYTES;
+  new Int32Array(bytes.buffer, 0, 2).set([length, hashBytes(bytes.subarray(FRAME_HEAD_BYTES), length, 0)]);
+  return bytes;
+}
+
+/** A file that is read from its beginning to its end. */
+export interface ImageSource {
+  readonly leftBytes: number;
+  /** Goes on by the length of `target`. False: those bytes are not to be had. */
+  readInto(target: Uint8Array): boolean;
+}
+
+export interface ImageMemory {
+  readonly pool: SlabPool;
+  readonly layout: SegmentLayout;
+}
+
+export interface ReadImage extends GroupImage {
+  /** Blocks that were left out. */
+  readonly damaged: number;
+}
+
+/** Yields after each segment. Throws MalformedBytes, having given back what it took. */
+export function* decodeImage(source: ImageSource, memory: ImageMemory): Generator<void, ReadImage> {
+  const reader = new ImageReader(source, memory);
+  try {
+    return yield* reader.read();
+  } catch (error) {
+    discard(reader, memory.pool);
+    throw error;
+  }
+}
+
+class ImageReader {
+  readonly partitions: PartitionImage[] = [];
+  readonly parity: { readonly shards: LooseShard[]; readonly owed: OwedSegment[] } = { shards: [], owed: [] };
+  readonly kept = new SegmentCandidates();
+  private readonly source: ImageSource;
+  private readonly memory: ImageMemory;
+  private readonly scratch: Uint8Array;
+  /** What reads each block that the frames have named, in order. */
+  private readonly blocks: (() => void)[] = [];
+  private damaged = 0;
+
+  constructor(source: ImageSource, memory: ImageMemory) {
+    this.source = source;
+    this.memory = memory;
+    this.scratch = new Uint8Array(memory.layout.largestBytes);
+  }
+
+  *read(): Generator<void, ReadImage> {
+    const reader = this.frame();
+    readFormat(reader, 'file of values', FORMAT);
+    const clusterId = new TextDecoder().decode(reader.lengthAndBytes());
+    if (!isClusterId(clusterId)) throw new MalformedBytes('not a cluster id');
+    const head = {
+      clusterId,
+      nodeId: readNodeId(reader),
+      mapIndex: reader.varint(),
+      group: reader.varint(),
+      place: reader.varint(),
+      logStarts: readList(reader, () => reader.varint()),
+      lives: readList(reader, () => readIncarnation(reader)),
+    };
+    const { pool, layout } = this.memory;
+    const hash = new SipKeyHash(seedOfCluster(clusterId));
+    for (let left = reader.varint(); left > 0; left--)
+      yield* this.readPartition(new PartitionStore(pool, layout, hash));
+    this.readContents();
+    for (const readBlock of this.blocks) {
+      readBlock();
+      yield;
+    }
+    const { partitions, parity, kept, damaged } = this;
+    return { ...head, partitions, parity, kept, damaged };
+  }
+
+  private *readPartition(store: PartitionStore): Generator<void, void> {
+    const reader = this.frame();
+    const begin = readBegin(reader);
+    const { position, index: appliedIndex, indexEpoch: appliedEpoch } = begin;
+    const entries = readList(reader, (at) => ({
+      index: appliedIndex + at + 1,
+      epoch: reader.varint(),
+      bytes: reader.lengthAndBytes(),
+    }));
+    this.partitions.push({ position, store, appliedIndex, appliedEpoch, header: decodeHeader(begin.header), entries });
+    if (!store.beginTransfer(begin)) throw new MalformedBytes('an open segment is not what it says of itself');
+    for (let left = begin.sealed.length; left > 0; left--) {
+      this.readSealed(store);
+      yield;
+    }
+  }
+
+  private readSealed(store: PartitionStore): void {
+    const reader = this.frame();
+    const { facts, length, records } = readFacts(reader);
+    const isIn =
+      length === 0
+        ? store.restoreSegment({ ...facts, bytes: EMPTY_BYTES })
+        : store.restoreFolded(facts, length, records);
+    if (!isIn) throw new MalformedBytes('a sealed segment is not what it says of itself');
+    if (reader.uint8() === 0 || length === 0) return;
+    const { number, checksum } = facts;
+    this.blocks.push(() => {
+      const bytes = this.scratch.subarray(0, length);
+      if (this.readBlock(bytes, checksum)) store.restoreBytes(number, bytes);
+    });
+  }
+
+  private readContents(): void {
+    const reader = this.frame();
+    const { pool, layout } = this.memory;
+    const { shards, owed } = this.parity;
+    readList(reader, () => {
+      const [number, serial, length, checksum] = [reader.varint(), reader.varint(), reader.varint(), reader.int32()];
+      this.blocks.push(() => {
+        const bytes = this.scratch.subarray(0, length);
+        if (this.readBlock(bytes, checksum)) this.kept.add({ number, serial, checksum, bytes }, pool);
+      });
+    });
+    readList(reader, () => {
+      const [number, hash] = [reader.varint(), reader.int32()];
+      const contributions = readList(reader, () => ({ position: reader.varint(), checksum: reader.int32() }));
+      this.blocks.push(() => {
+        const block = pool.allocate(layout.sizeBytes(number));
+        if (this.readBlock(block.bytes, hash)) shards.push({ number, block, contributions });
+        else {
+          pool.free(block);
+          for (const contribution of contributions) owed.push({ ...contribution, number });
+        }
+      });
+    });
+    readList(reader, () => owed.push({ position: reader.varint(), number: reader.varint(), checksum: reader.int32() }));
+  }
+
+  private readBlock(target: Uint8Array, hash: number): boolean {
+    const isWhole = this.source.readInto(target) && hashBytes(target, target.length, 0) === hash;
+    if (!isWhole) this.damaged++;
+    return isWhole;
+  }
+
+  private frame(): ByteReader {
+    const head = new Int32Array(2);
+    const isThere = this.source.readInto(new Uint8Array(head.buffer));
+    const [length = 0, hash] = head;
+    const fits = length > 0 && length <= this.source.leftBytes && length % FRAME_HEAD_BYTES === 0;
+    if (!isThere || !fits) throw new MalformedBytes('its table of contents is cut off or damaged');
+    const payload = new Uint8Array(length);
+    if (!this.readBlock(payload, hash ?? 0)) throw new MalformedBytes('its table of contents is damaged');
+    return new ByteReader(payload);
+  }
+}

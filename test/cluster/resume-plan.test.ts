@@ -1,0 +1,92 @@
+import { describe, expect, test } from 'vitest';
+import { applyMapCommand } from '../../src/cluster/apply-map-command.js';
+import { troublesOf } from '../../src/cluster/loss-plan.js';
+import { type MapCommand, SPARED } from '../../src/cluster/map-commands.js';
+import type { Observations } from '../../src/cluster/observations.js';
+import { applyAll, groupOf, life, lives, newMap, nodes } from './some-maps.js';
+import { observe, planMapChange, TIMINGS } from './some-observations.js';
+
+type Changes = NonNullable<Parameters<typeof observe>[2]>;
+
+/** Group 0: data on n1, n2, n3, parity on n4, n5. */
+const MAP = { ...newMap(3, 2), groups: newMap(3, 2).groups.slice(0, 1) };
+const SILENT = { heardMsAgo: TIMINGS.heartbeatTimeoutMs, leased: false };
+const EMPTY = { incarnation: 2, leased: false };
+
+/** These nodes are back with what their first lives had of group 0. */
+function heirs(numbers: readonly number[], changed: Changes[number] = {}): Changes {
+  const reportOf = (number: number) => ({ resumes: [{ group: 0, incarnation: life(number).incarnation }] });
+  return Object.fromEntries(numbers.map((number) => [number, { ...EMPTY, report: reportOf(number), ...changed }]));
+}
+
+function resume(...numbers: number[]): MapCommand {
+  const successions = numbers.map((number) => ({ member: life(number), heir: life(number, 2).incarnation }));
+  return { type: 'resume', group: 0, epoch: 1, successions };
+}
+
+function plan(changes: Changes, changed: Partial<Observations> = {}): MapCommand | undefined {
+  return planMapChange(MAP, observe(MAP, 5, changes, { members: nodes(5), ...changed }));
+}
+
+describe('heirs', () => {
+  test('are put in at once when all are back, in a new epoch and without a loss', () => {
+    expect(plan(heirs([1, 2, 3, 4, 5], { cameMsAgo: 50 }))).toEqual(resume(1, 2, 3, 4, 5));
+    const after = applyAll(MAP, [resume(1, 2, 3, 4, 5)]);
+    expect(groupOf(after)).toEqual({ ...groupOf(MAP), epoch: 2, inSync: lives(5, 2) });
+  });
+
+  test('wait a while for the others, and for ever while they are too few', () => {
+    const away = { 3: SILENT, 4: SILENT, 5: SILENT };
+    expect(plan({ ...away, ...heirs([1, 2, 3], { cameMsAgo: 1_000 }) })).toBeUndefined();
+    expect(plan({ ...away, ...heirs([1, 2, 3]) })).toEqual(resume(1, 2, 3));
+    expect(plan({ ...away, ...heirs([1, 2]) })).toBeUndefined();
+  });
+
+  test('wait for the lease of the life before, which is not taken out meanwhile', () => {
+    expect(plan(heirs([5], { leased: true }))).toBeUndefined();
+    expect(plan(heirs([5]))).toEqual(resume(5));
+  });
+
+  test('that are down again have lost nothing', () => {
+    expect(troublesOf(MAP, observe(MAP, 5, heirs([1, 2, 3], SILENT)))).toMatchObject([{ over: [], isLost: false }]);
+  });
+
+  test('are put in before a loss is declared, so that what they have stays', () => {
+    expect(plan({ 1: EMPTY, 2: EMPTY, 4: EMPTY, ...heirs([3]) }, { lossPolicy: 'reset' })).toEqual(resume(3));
+  });
+
+  test('count for nothing with the image of another life, or before all nodes know of them', () => {
+    const old = { resumes: [{ group: 0, incarnation: life(1, 7).incarnation }] };
+    expect(plan({ 1: { ...EMPTY, report: old } })?.type).toBe('remove');
+    expect(plan(heirs([1]), { clusterVersion: 4 })?.type).toBe('remove');
+  });
+});
+
+test('a life goes on once, and only while it is in sync', () => {
+  const resumed = applyAll(MAP, [resume(1)]);
+  const out = applyAll(MAP, [{ type: 'remove', group: 0, epoch: 1, member: life(1) }]);
+  const again = {
+    type: 'resume',
+    group: 0,
+    epoch: 2,
+    successions: [{ member: life(1), heir: life(1, 3).incarnation }],
+  } as const;
+  for (const map of [resumed, out]) expect(applyMapCommand(map, again, 20)).toBe(map);
+  expect(applyMapCommand(resumed, resume(2), 20)).toBe(resumed);
+});
+
+test('after a stop that was cut short, only the groups that too few have written begin empty', () => {
+  const map = newMap(3, 2);
+  const command: MapCommand = { type: 'cold-start', epochs: [SPARED, 1, 1, 1, 1], members: lives(5, 2) };
+  const changes = { ...heirs([1, 2, 3]), 4: EMPTY, 5: EMPTY };
+  expect(planMapChange(map, observe(map, 5, changes))).toEqual(command);
+  const after = applyAll(map, [command]);
+  expect(after.groups.map(({ lossGeneration }) => lossGeneration)).toEqual([0, 1, 1, 1, 1]);
+  expect(planMapChange(after, observe(after, 5, changes))).toEqual(resume(1, 2, 3));
+});
+
+test('of nodes that stop together the first is not taken out', () => {
+  const halting = { report: { halting: true } };
+  expect(plan({ 1: SILENT, 2: halting })?.type).toBe('remove');
+  expect(plan({ 1: SILENT, 2: halting, 3: halting })).toBeUndefined();
+});

@@ -1,0 +1,106 @@
+/** Nodes of ecc mode come back with their values. */
+import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect } from 'vitest';
+import { eccScene, setAll, untilRedundant } from './ecc-scene.js';
+import { readAll, type Scene } from './harness.js';
+
+const RS_2_1 = { mode: 'ecc', nodes: 3, code: { k: 2, m: 1 } } as const;
+const KEYS = Array.from({ length: 2_000 }, (_, i) => `key:${i}`);
+const valueOf = (key: string): string => key.padEnd(3_000, '.');
+
+async function fill(scene: Scene): Promise<void> {
+  await untilRedundant(scene);
+  const client = scene.client();
+  for (let at = 0; at < KEYS.length; at += 200) {
+    await setAll(
+      scene,
+      client,
+      KEYS.slice(at, at + 200).map((key) => [key, valueOf(key)]),
+    );
+  }
+  await untilRedundant(scene);
+}
+
+async function expectAll(scene: Scene, ...ids: string[]): Promise<void> {
+  const values = await readAll(scene, scene.client(...ids), KEYS);
+  expect(KEYS.filter((key, i) => values[i] !== valueOf(key))).toEqual([]);
+}
+
+function folderOf(scene: Scene, id: string): string {
+  const command = scene.startCommand(id);
+  return join(scene.folder, command[command.indexOf('--data-dir') + 1] ?? '', 'values');
+}
+
+function filesOf(scene: Scene, id: string): readonly string[] {
+  return readdirSync(folderOf(scene, id)).map((name) => join(folderOf(scene, id), name));
+}
+
+function exitCodes(scene: Scene): Promise<(number | null)[]> {
+  return Promise.all(scene.founders.map(async (id) => (await scene.node(id).ended).exitCode));
+}
+
+async function stopCluster(scene: Scene): Promise<(number | null)[]> {
+  expect((await scene.cli(['cluster', 'stop'])).stdout).toContain('stopping: n');
+  return exitCodes(scene);
+}
+
+async function startAgain(scene: Scene): Promise<void> {
+  await Promise.all(scene.founders.map((id) => scene.start(id)));
+  await untilRedundant(scene);
+}
+
+eccScene(
+  'all nodes are stopped by signals, then by a command with a disk that fails, then with damage: every value is back',
+  async (scene) => {
+    await scene.startAll();
+    await fill(scene);
+    for (const id of scene.founders) scene.node(id).signal('SIGTERM');
+    expect(await exitCodes(scene)).toEqual([0, 0, 0]);
+    expect(new Set(filesOf(scene, 'n1').map((file) => statSync(file).mode & 0o777))).toEqual(new Set([0o600]));
+
+    await startAgain(scene);
+    await expectAll(scene);
+    await scene.until('the files are gone', () => scene.founders.every((id) => filesOf(scene, id).length === 0));
+
+    // Nothing can be written under the name of a folder.
+    mkdirSync(join(folderOf(scene, 'n2'), 'unfinished'));
+    expect((await stopCluster(scene)).map((code) => code === 0)).toEqual([true, false, true]);
+    expect(scene.node('n2').output).toContain('files of values could not be written');
+    rmSync(folderOf(scene, 'n2'), { recursive: true });
+    await startAgain(scene);
+    await expectAll(scene);
+
+    await stopCluster(scene);
+    for (const [i, file] of filesOf(scene, 'n1').entries()) {
+      const bytes = readFileSync(file);
+      writeFileSync(file, i === 0 ? bytes.fill(1, 20, 30) : bytes.fill(1, bytes.length - 10));
+    }
+    await startAgain(scene);
+    expect(scene.node('n1').output).toMatch(/a file of values is left out/);
+    expect(scene.node('n1').output).toMatch(/blocks of a file of values are damaged/);
+    await scene.until('n1 has mended it by itself', async () => {
+      const metrics = await (await fetch(`http://${scene.planOf('n1').http}/metrics`)).text();
+      return /finding="mended"} [1-9]/.test(metrics) && /^dcache_owed_segments 0/m.test(metrics);
+    });
+    await expectAll(scene);
+  },
+  RS_2_1,
+);
+
+eccScene(
+  'after `cluster persist off` nothing is written, and that lasts',
+  async (scene) => {
+    await scene.startAll();
+    await untilRedundant(scene);
+    expect((await scene.cli(['cluster', 'persist', 'everysec'])).stderr).toContain('stop or off');
+    await scene.until('it is set', async () => (await scene.cli(['cluster', 'persist', 'off'])).exitCode === 0);
+    await scene.until('all know', async () => (await scene.cli(['cluster', 'persist'])).stdout.startsWith('off:'));
+    expect(await stopCluster(scene)).toEqual([0, 0, 0]);
+    expect(scene.founders.filter((id) => existsSync(folderOf(scene, id)))).toEqual([]);
+    await startAgain(scene);
+    await scene.node('n1').says('it begins empty');
+    expect((await scene.cli(['cluster', 'persist'])).stdout).toMatch(/^off:/);
+  },
+  RS_2_1,
+);

@@ -1,0 +1,32 @@
+/** An image with something of every kind in it, which no single place has. */
+import type { GroupImage } from '../../src/replication/group-image.js';
+import { EMPTY_HEADER } from '../../src/replication/entry-codec.js';
+import { SegmentCandidates } from '../../src/replication/reusable-segments.js';
+import { seedOfCluster, SipKeyHash } from '../../src/store/key-hash.js';
+import { life } from '../cluster/some-maps.js';
+import { CLUSTER } from '../cluster/some-members.js';
+import { SMALL_LAYOUT } from '../store/store-fixture.js';
+import { recordedStore } from './entry-fixture.js';
+
+export function someImage(): GroupImage {
+  const { store } = recordedStore({ hash: new SipKeyHash(seedOfCluster(CLUSTER)) });
+  for (let i = 0; i < 150; i++) store.set(Uint8Array.of(1, i), new Uint8Array(100).fill(i), i + 1, 1);
+  for (let i = 0; i < 150; i += 30) store.delete(Uint8Array.of(1, i), 1);
+  const { partition } = store;
+  partition.dropBytes(1);
+  const kept = new SegmentCandidates();
+  kept.keep(partition);
+  const block = partition.pool.allocate(SMALL_LAYOUT.sizeBytes(1));
+  block.bytes.fill(7);
+  const entries = [{ index: 201, epoch: 4, bytes: Uint8Array.of(1, 2, 3) }];
+  return {
+    ...{ clusterId: CLUSTER, nodeId: life(1).nodeId, mapIndex: 17, group: 3, place: 1, logStarts: [0, 2 ** 24] },
+    lives: [life(1).incarnation, life(1, 2).incarnation],
+    partitions: [{ position: 1, store: partition, appliedIndex: 200, appliedEpoch: 3, header: EMPTY_HEADER, entries }],
+    parity: {
+      shards: [{ number: 1, block, contributions: [{ position: 0, checksum: -5 }] }],
+      owed: [{ position: 1, number: 2, checksum: 9 }],
+    },
+    kept,
+  };
+}

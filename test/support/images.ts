@@ -1,0 +1,25 @@
+/** Images of groups through bytes in memory, as they go through files. */
+import type { GroupImage } from '../../src/replication/group-image.js';
+import { decodeImage, encodeImage, type ImageMemory, type ReadImage } from '../../src/replication/image-codec.js';
+
+export function fileOf(image: GroupImage): Uint8Array {
+  return Buffer.concat([...encodeImage(image)]);
+}
+
+/** Throws MalformedBytes. */
+export function imageIn(file: Uint8Array, memory: ImageMemory): ReadImage {
+  const source = {
+    leftBytes: file.length,
+    readInto(target: Uint8Array): boolean {
+      const at = file.length - this.leftBytes;
+      this.leftBytes -= target.length;
+      target.set(file.subarray(at, at + target.length));
+      return this.leftBytes >= 0;
+    },
+  };
+  const steps = decodeImage(source, memory);
+  for (;;) {
+    const step = steps.next();
+    if (step.done === true) return step.value;
+  }
+}
