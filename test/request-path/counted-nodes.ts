@@ -38,8 +38,8 @@ export class CountedNodes {
     };
     const entry = pathToFileURL(join(this.build.folder, 'dist/node/start-node.js')).href;
     const { startNode } = (await import(entry)) as typeof StartNode;
-    const ports = await freePorts(3 * NODES.length);
-    const address = (node: number, door: number): string => `127.0.0.1:${ports[3 * node + door]}`;
+    const ports = await freePorts(4 * NODES.length);
+    const address = (node: number, door: number): string => `127.0.0.1:${ports[4 * node + door]}`;
     const peers = NODES.map((id, i) => `${id}=${address(i, 0)}`);
     this.endpoints = NODES.map((_, i) => address(i, 1));
     this.redis = NODES.map((_, i) => address(i, 2));
@@ -47,7 +47,7 @@ export class CountedNodes {
       startNode(
         {
           ...{ id, mode: 'ecc', k: 2, m: 1, peers, controlListen: address(i, 0), listen: address(i, 1) },
-          ...{ redisListen: address(i, 2), redisClusterListen: 'off', httpListen: 'off' },
+          ...{ redisListen: address(i, 2), dataListen: address(i, 3), redisClusterListen: 'off', httpListen: 'off' },
           ...{ dataDir: join(this.folder, id), logLevel: 'error', ...options },
         },
         { onView: () => undefined, onObstacle: () => undefined, onFailure: () => undefined },
