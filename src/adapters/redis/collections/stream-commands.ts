@@ -16,6 +16,8 @@ const WRITE: readonly CommandFlag[] = ['write', 'denyoom', 'fast'];
 
 /** Entries that are trimmed at a time with `~`, as in Redis. */
 const USUAL_LIMIT = 10_000;
+/** And at least, so that the first page is not written with every new entry. */
+const TRIMMED_TOGETHER = 100;
 
 export const entryReply = ({ id, content }: Entry): Reply => [idText(id), content];
 
@@ -25,6 +27,8 @@ interface Trim {
   readonly from?: bigint | undefined;
   /** So many are removed at most. */
   readonly limit: number;
+  /** `~`: a few more may stay. */
+  readonly isAbout?: boolean;
 }
 
 interface AddOptions {
@@ -70,15 +74,22 @@ function optionsIn(args: readonly Buffer[], isAdding: boolean): AddOptions {
   }
   if (limit !== undefined && !isAbout) throw syntaxError('LIMIT cannot be used without the special ~ option');
   return {
-    trim: trim && { most: trim.most, from: trim.from, limit: (limit ?? (isAbout ? USUAL_LIMIT : 0)) || Infinity },
+    trim: trim && {
+      most: trim.most,
+      from: trim.from,
+      isAbout,
+      limit: (limit ?? (isAbout ? USUAL_LIMIT : 0)) || Infinity,
+    },
     onlyIfThere,
     end: i,
   };
 }
 
-function* trimBy(stream: Stream, { most, from, limit }: Trim): Steps<number> {
+function* trimBy(stream: Stream, { most, from, limit, isAbout }: Trim): Steps<number> {
   const excess = from === undefined ? stream.length - (most ?? 0) : yield* stream.placeOf(from);
-  return excess > 0 ? yield* stream.removeFirst(Math.min(excess, limit)) : 0;
+  const wanted = Math.min(excess, limit);
+  const count = isAbout === true && wanted < stream.length ? wanted - (wanted % TRIMMED_TOGETHER) : wanted;
+  return count > 0 ? yield* stream.removeFirst(count) : 0;
 }
 
 /** @param text `*`, `5-*` or a whole one */
@@ -235,7 +246,8 @@ export const STREAM_COMMANDS: readonly Command[] = [
       course: trim,
     },
     {
-      step: `return redis.call('XTRIM', KEYS[1], ARGV[1], '~', ARGV[#ARGV], 'LIMIT', ${A_STEP})`,
+      step: `local count = redis.call('XTRIM', KEYS[1], ARGV[1], '~', ARGV[#ARGV], 'LIMIT', ${A_STEP})
+        return count < ${A_STEP} and count + redis.call('XTRIM', KEYS[1], unpack(ARGV)) or count`,
       // Without a LIMIT of its own.
       isRepeatable: (args) => args.length <= 4,
     },

@@ -104,6 +104,15 @@ test.each([
   },
 );
 
+test('a stream that is trimmed to about a length loses its entries by hundreds', async () => {
+  await lines(...Array.from({ length: 250 }, () => 'XADD k * f v'));
+  expect(await lines('XTRIM k MAXLEN ~ 160', 'XTRIM k MAXLEN ~ 60', 'XTRIM k MAXLEN ~ 0')).toEqual([
+    ':0',
+    ':100',
+    ':150',
+  ]);
+});
+
 test('a full store lets elements be popped, and loses none that is to be moved', async () => {
   cache.store.setMemoryRules({ maxBytes: 1_000_000, policy: 'noeviction', knowsCollections: true });
   await fill('RPUSH {k}a');
