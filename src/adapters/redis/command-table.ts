@@ -11,7 +11,7 @@ import { STREAM_COMMANDS } from './collections/stream-commands.js';
 import { GROUP_COMMANDS } from './collections/stream-group-commands.js';
 import { XINFO_COMMAND } from './collections/stream-info.js';
 import { READ_COMMANDS } from './collections/stream-read.js';
-import { word, type Command } from './command.js';
+import { CommandError, word, type Command } from './command.js';
 import { helpOf } from './command-rows.js';
 import { CLUSTER_COMMANDS } from './cluster-commands.js';
 import { CONNECTION_COMMANDS } from './connection-commands.js';
@@ -78,7 +78,11 @@ const CONTAINERS = [
 function withHelp(command: Command): Command {
   if (!CONTAINERS.includes(command.name)) return command;
   const { run, plan } = command;
-  const asksHelp = (args: readonly Buffer[]): boolean => args.length === 1 && word(args, 0) === 'help';
+  const asksHelp = (args: readonly Buffer[]): boolean => {
+    if (args.length === 0 || word(args, 0) !== 'help') return false;
+    if (args.length > 1) throw new CommandError(`ERR wrong number of arguments for '${command.name}|help' command`);
+    return true;
+  };
   return {
     ...command,
     ...(run && { run: (client, args) => (asksHelp(args) ? helpOf(command) : run(client, args)) }),

@@ -14,6 +14,7 @@ import { fieldsMadeBy, readerOf } from './collections/in-hand.js';
 import { type Entry, Stream } from './collections/stream.js';
 import type { Group } from './collections/stream-group.js';
 import { idBytes, idIn, idOf, MAX_HALF, MAX_ID, msOf } from './collections/stream-id.js';
+import { entriesUpTo } from './collections/stream-read.js';
 import { badFormat, type DumpReader, inList, lengthBytes } from './dump-strings.js';
 import { encodeListpack, itemsOfListpack } from './packed-lists.js';
 
@@ -120,7 +121,7 @@ export function readStream(body: DumpReader, type: number): readonly Field[] {
     for (let groups = body.length(); groups > 0; groups--) {
       const name = body.string();
       if ((yield* stream.group(name)) !== undefined) throw badFormat();
-      yield* readGroup(body, type, yield* stream.createGroup(name));
+      yield* readGroup(body, type, stream, yield* stream.createGroup(name));
     }
     body.mustEnd();
     yield* stream.save();
@@ -151,10 +152,13 @@ function* entriesIn(name: Uint8Array, items: readonly Uint8Array[]): Generator<E
   }
 }
 
-function* readGroup(body: DumpReader, type: number, group: Group): Steps<void> {
+function* readGroup(body: DumpReader, type: number, stream: Stream, group: Group): Steps<void> {
   group.lastId = readName(body);
-  const read = type === STREAM_TYPES.first ? MAX_HALF : body.longLength();
-  group.entriesRead = read === MAX_HALF ? undefined : whole(read);
+  if (type === STREAM_TYPES.first) group.entriesRead = yield* entriesUpTo(stream, group.lastId);
+  else {
+    const read = body.longLength();
+    group.entriesRead = read === MAX_HALF ? undefined : whole(read);
+  }
   const pending = new Map<bigint, { readonly deliveredMs: number; readonly deliveries: number }>();
   for (let left = body.length(); left > 0; left--) {
     pending.set(idIn(body.take(ID_BYTES)), { deliveredMs: readTime(body), deliveries: whole(body.longLength()) });
