@@ -2,7 +2,9 @@
 import { afterEach, expect, test } from 'vitest';
 import { DcacheError } from '../../../src/base/errors.js';
 import { Prng } from '../../../src/base/prng.js';
+import { COLLECTIONS_CLUSTER_VERSION } from '../../../src/cluster/cluster-version.js';
 import { partitionOfSlot, slotOf } from '../../../src/cluster/slots.js';
+import { fieldsIn } from '../../../src/store/hashes/fields.js';
 import type { EvictionPolicy } from '../../../src/store/memory-cap.js';
 import { ALWAYS, FOREVER, type KvRequest, type Lifetime } from '../../../src/store/requests.js';
 import { applyAll, life, newMap } from '../../cluster/some-maps.js';
@@ -113,6 +115,23 @@ test('with lru, values are taken for ever, and what is read stays', async () => 
   }
   expect(await cluster.execute(1, get('0 0'), 20)).toMatchObject({ value: null });
   expect(await cluster.execute(2, get('149 59'), 20)).not.toMatchObject({ value: null });
+});
+
+test('with lru, collections without a time to live outlast strings, though nobody reads them', async () => {
+  await start('lru', 16, 16, 16);
+  cluster.tellAll({ type: 'view', view: cluster.view({ clusterVersion: COLLECTIONS_CLUSTER_VERSION }) });
+  const tags = Array.from({ length: 20 }, (_, i) => {
+    const fields = Array.from({ length: 1 + 10 * i }, (_, j) => ({ name: bytes(`${j}`), value: new Uint8Array(100) }));
+    return { type: 'change-hash', key: bytes(`tag ${i}`), change: { type: 'set', fields } } as const;
+  });
+  await all(tags);
+  for (let round = 0; round < 20; round++)
+    await all(Array.from({ length: 400 }, (_, i) => set(`${round} ${i}`, 4_000)));
+  expect(await cluster.execute(1, get('0 0'), 20)).toMatchObject({ value: null });
+  const found = await all(tags.map(({ key }) => ({ type: 'get', key, hash: { type: 'all' } })));
+  expect(
+    found.map((each) => each && 'value' in each && each.value instanceof Uint8Array && fieldsIn(each.value).length),
+  ).toEqual(tags.map(({ change }) => change.fields.length));
 });
 
 test('with lru, values are taken though everything is read all the time, and nobody holds more than its cap', async () => {
