@@ -1,5 +1,5 @@
 /**
- * `npm run mutants -- [--mode raft|ecc|group|leases] [--only NAME,NAME] [--rare] [--max-seeds N]`: plants each bug of test/simulator/mutants/ in turn
+ * `npm run mutants -- [--mode raft|ecc|group|leases|near] [--only NAME,NAME] [--rare] [--max-seeds N]`: plants each bug of test/simulator/mutants/ in turn
  * and runs the simulator until it notices. Fails when it does not notice one, when a bug does not apply any more, or when
  * the program without a bug is taken for broken.
  */
@@ -24,6 +24,7 @@ const MODES = {
   group: { mutations: ECC_MUTATIONS.filter(({ world }) => world === 'group'), control: 60 },
   // Leases and maps alone, under leaders that are deposed without knowing it.
   leases: { mutations: ECC_MUTATIONS.filter(({ world }) => world === 'leases'), control: 60 },
+  near: { mutations: ECC_MUTATIONS.filter(({ world }) => world === 'near'), control: 60 },
 };
 const CONTROL = 'no bug';
 

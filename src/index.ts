@@ -11,6 +11,7 @@ export type {
   Key,
   SetOptions,
 } from './client/options.js';
+export type { NearStatistics } from './client/near/near-cache.js';
 export type { LossEvent } from './client/loss-watch.js';
 export type { BytesKeys, ScanItem, ScanOptions } from './client/scan.js';
 export type { SeenState, Transaction } from './client/transaction.js';

@@ -40,7 +40,7 @@ import { isLongScript, isScripted } from '../store/scripts.js';
 import type { DataPlane } from './data/data-plane.js';
 
 /** What carries requests out: the shard store, or what raft mode has in its place. */
-export interface KvPlane extends Pick<DataPlane, 'ask' | 'readAtOnce' | 'notServing' | 'shortage'> {
+export interface KvPlane extends Pick<DataPlane, 'ask' | 'readAtOnce' | 'holdable' | 'notServing' | 'shortage'> {
   /** Undefined until the node knows its cluster. */
   readonly currentView: { readonly clusterId: string | undefined; readonly clusterVersion: number } | undefined;
 }
@@ -150,12 +150,14 @@ export class RpcServer {
   readonly topology: TopologyNews;
   readonly counts: RequestCounts;
   readonly plane: KvPlane;
+  readonly metrics: Metrics;
   /** Who may ask what. */
   readonly access: Access;
   readonly activity: Activity;
 
   constructor(plane: KvPlane, topology: TopologyNews, metrics: Metrics, access = new Access()) {
     this.plane = plane;
+    this.metrics = metrics;
     this.access = access;
     this.topology = topology;
     this.counts = new RequestCounts(metrics);

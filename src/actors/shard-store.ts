@@ -20,6 +20,7 @@ import {
   type GroupMember,
   type PartitionName,
 } from '../cluster/cluster-map.js';
+import { DEFAULT_ECC_TIMINGS } from '../cluster/ecc-timings.js';
 import { placesOf } from '../cluster/places.js';
 import type { ClusterView } from '../cluster/view.js';
 import { RefillPause } from '../recovery/refill-pause.js';
@@ -44,6 +45,7 @@ import { Leave } from './ecc/leave.js';
 import { LoadMeter } from './ecc/load-meter.js';
 import { LocalGroups } from './ecc/local-groups.js';
 import { MapLog } from './ecc/map-log.js';
+import { type Holdable, nearRules } from './ecc/near-holds.js';
 import type { DataLinkHandler, DataLinks, ShardStoreParts } from './ecc/ports.js';
 import { Ticks } from './ecc/ticks.js';
 import { Troubles } from './ecc/troubles.js';
@@ -158,6 +160,11 @@ export class ShardStore implements DataPlane, DataLinkHandler {
       this.fail(error);
       return undefined;
     }
+  }
+
+  holdable(key: Uint8Array): Holdable | undefined {
+    const name = this.router.partitionOf(key);
+    return name && this.groups?.service(name)?.holdable(key);
   }
 
   onEvents(events: readonly ControlEvent[]): void {
@@ -405,6 +412,7 @@ export class ShardStore implements DataPlane, DataLinkHandler {
       pool,
       links: { send: (to, message) => this.links?.send(to, message) },
       lease: this.lease,
+      nearRules: nearRules(this.parts.driftPercent ?? DEFAULT_ECC_TIMINGS.driftPercent, memoryRules.maxBytes),
       confirmsReads: this.parts.confirmsReads ?? false,
       clusterVersion: () => this.currentView?.clusterVersion ?? 0,
       scheduler: guardedScheduler(this.parts.scheduler, (task) => this.guarded(task)),
@@ -482,7 +490,7 @@ export class ShardStore implements DataPlane, DataLinkHandler {
     const packedFrom = this.groups?.packedFrom ?? 0;
     const life = { leaving: this.leaving.isLeaving, halting: this.halting, resumes: this.inheritance.lives };
     const node = { mapIndex, packedFrom, freeBytes, mostPlaces, loads, refillPaused, damaged, ...life };
-    this.reporter.onReport(reportOf(this.groups?.replicas() ?? [], node, nowMs), nowMs);
+    this.reporter.onReport(reportOf(this.groups?.reporting ?? [], node, nowMs), nowMs);
   }
 
   /** With a cap that is too low for its part, this node would be sent the same segments again and again. */

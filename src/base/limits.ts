@@ -103,6 +103,9 @@ export const LIMITS = {
   maxTtlMs: 100 * 366 * 24 * 3600 * 1000,
   /** Voters and learners of one Raft group. */
   maxNodes: 63,
+  /** Pairs of a key and a near cache that holds it, at one node; and near caches that a write to one key may have to wait for. */
+  maxHeldPairs: 500_000,
+  maxHoldersOfKey: 256,
   /** Users of a cluster. All of them are part of every snapshot's description, and go to the main thread whenever one changes. */
   maxUsers: 1_000,
   maxUserPasswords: 8,

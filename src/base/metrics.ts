@@ -255,6 +255,24 @@ export const METRICS = {
     help: 'Writes refused because a node that would hold the value is at its memory cap; ecc mode.',
     labels: [],
   },
+  nearHits: {
+    type: 'counter',
+    name: 'dcache_near_hits_total',
+    help: 'Reads that near caches have answered without a request; each tells one of the nodes.',
+    labels: [],
+  },
+  nearRecalls: {
+    type: 'counter',
+    name: 'dcache_near_recalls_total',
+    help: 'How often a change has waited for a near cache to let go of a key.',
+    labels: [],
+  },
+  nearWaitSeconds: {
+    type: 'counter',
+    name: 'dcache_near_wait_seconds_total',
+    help: 'How long those waits have lasted together.',
+    labels: [],
+  },
   packedBytes: {
     type: 'counter',
     name: 'dcache_packed_bytes_total',

@@ -7,7 +7,7 @@
  * - definitely not done: it rejects, `outcome` is 'not-done';
  * - unknown: it rejects, `outcome` is 'unknown'. A write may be done, or be done a moment later. Read the key to find out.
  */
-import { nowMs, queueMicrotask } from '../adapters/real-timers.js';
+import { queueMicrotask } from '../adapters/real-timers.js';
 import { EMPTY_BYTES } from '../base/bytes.js';
 import { asDcacheError, DcacheError } from '../base/errors.js';
 import { ALWAYS } from '../store/requests.js';
@@ -16,7 +16,9 @@ import { bufferCodec, type Codec, decodeReply, kindOf, stringCodec } from './cod
 import { GetOrSet } from './get-or-set.js';
 import type { IfAnyJson, Typed } from './json-types.js';
 import type { LossEvent } from './loss-watch.js';
-import { forEachKey } from './multi-key.js';
+import { CallTime, forEachKey } from './multi-key.js';
+import type { NearStatistics } from './near/near-cache.js';
+import { NearReads } from './near/near-reads.js';
 import { checkCallOptions } from './option-names.js';
 import {
   type CallOptions,
@@ -28,6 +30,7 @@ import {
   type ExpireOptions,
   type Key,
   lifetimeOf,
+  nearCacheBytes,
   type SetOptions,
   timeOf,
   wholeBigInt,
@@ -75,6 +78,7 @@ export class DcacheClient<V = string, Json = IfAnyJson<V>> {
   private readonly channels: ClientChannels;
   private readonly codec: Codec<V>;
   private readonly computed: GetOrSet<V>;
+  private readonly near: NearReads<V> | undefined;
   private readonly lossListeners = new Set<(loss: LossEvent) => void>();
 
   /** Connects with the first request. Throws CONFIG_INVALID. */
@@ -97,7 +101,19 @@ export class DcacheClient<V = string, Json = IfAnyJson<V>> {
     this.codec = options.codec ?? (stringCodec as unknown as Codec<V>);
     const coder = { encode: (value: V) => this.encode(value), decode: (bytes: Uint8Array) => this.decode(bytes) };
     this.computed = new GetOrSet(this.requester, coder);
-    this.requester.onRequest = (request) => this.computed.onRequest(request);
+    const maxBytes = nearCacheBytes(options.nearCache);
+    const ofText = Object.is(this.codec, stringCodec) ? (text: string) => text as V : undefined;
+    const { requester } = this;
+    if (maxBytes > 0) this.near = new NearReads({ ...coder, requester, maxBytes, dialer: checked.dialer, ofText });
+    requester.onRequest = (request) => {
+      this.computed.onRequest(request);
+      return this.near?.cache.onRequest(request);
+    };
+  }
+
+  /** What the near cache has done, and holds; undefined without one. */
+  nearStatistics(): NearStatistics | undefined {
+    return this.near?.cache.statistics;
   }
 
   /**
@@ -125,6 +141,7 @@ export class DcacheClient<V = string, Json = IfAnyJson<V>> {
   get<T = V>(key: Key & Json, options?: CallOptions): Promise<T | undefined>;
   get(key: Key, options?: CallOptions): Promise<V | undefined>;
   async get(key: Key, options?: CallOptions): Promise<V | undefined> {
+    if (this.near !== undefined) return this.near.read(key, options, asItIs);
     const { value } = await this.requester.execute({ type: 'get', key: encodeKey(key) }, options);
     return value === null ? undefined : this.decode(value);
   }
@@ -133,6 +150,7 @@ export class DcacheClient<V = string, Json = IfAnyJson<V>> {
   getWithVersion<T = V>(key: Key & Json, options?: CallOptions): Promise<Versioned<T> | undefined>;
   getWithVersion(key: Key, options?: CallOptions): Promise<Versioned<V> | undefined>;
   async getWithVersion(key: Key, options?: CallOptions): Promise<Versioned<V> | undefined> {
+    if (this.near !== undefined) return this.near.read(key, options, withVersion);
     const { value, version } = await this.requester.execute({ type: 'get', key: encodeKey(key) }, options);
     return value === null ? undefined : { value: this.decode(value), version };
   }
@@ -384,6 +402,8 @@ export class DcacheClient<V = string, Json = IfAnyJson<V>> {
       returnOld: false,
     } as const;
     this.requester.check(request, options);
+    const near = this.near && (await this.near.read(key, options, withVersion, true));
+    if (near !== undefined) return near.value;
     return this.computed.run({ key: bytes, produce, lifetime, call: options });
   }
 
@@ -413,6 +433,7 @@ export class DcacheClient<V = string, Json = IfAnyJson<V>> {
   /** Accepts nothing more, waits for what is under way (no longer than its deadlines), and disconnects. Idempotent. */
   close(): Promise<void> {
     this.channels.close();
+    this.near?.cache.close();
     return this.requester.close();
   }
 
@@ -439,6 +460,14 @@ export class DcacheClient<V = string, Json = IfAnyJson<V>> {
   }
 }
 
+function asItIs<V>(value: V | undefined): V | undefined {
+  return value;
+}
+
+function withVersion<V>(value: V | undefined, version: number): Versioned<V> | undefined {
+  return value === undefined ? undefined : { value, version };
+}
+
 /** From JavaScript anything may come. */
 function checkEvent(event: string): void {
   if (event !== 'loss') throw new DcacheError('INVALID_ARGUMENT', `there is no event "${event}"; there is "loss"`);
@@ -451,38 +480,4 @@ function listOf<T>(what: string, items: Iterable<T>): T[] {
     'INVALID_ARGUMENT',
     `the ${what} are ${kindOf(items)}; they must be an array or another iterable`,
   );
-}
-
-/**
- * The time of a call that is made of many requests. `timeoutMs` of the call is for all of them together. Where there is only that of the client, the
- * call may take as long as it has to, and ends when no key has been answered for so long.
- */
-export class CallTime<Options extends CallOptions> {
-  private readonly options: Options | undefined;
-  private readonly timeoutMs: number;
-  private readonly isForAll: boolean;
-  private readonly now: () => number;
-  private endMs: number;
-
-  /** @param timeoutMs of the client */
-  constructor(options: Options | undefined, timeoutMs: number, now = nowMs) {
-    this.now = now;
-    this.options = options;
-    this.isForAll = options?.timeoutMs !== undefined;
-    this.timeoutMs = options?.timeoutMs ?? timeoutMs;
-    this.endMs = now() + this.timeoutMs;
-  }
-
-  /** Makes one of the requests. Rejects when the time is up; it is not sent then. */
-  async run<Result>(request: (options: Options | undefined) => Promise<Result>): Promise<Result> {
-    const leftMs = this.endMs - this.now();
-    // A time that is none is refused with the request.
-    if (leftMs <= 0 && this.timeoutMs > 0) {
-      throw new DcacheError('UNREACHABLE', `not asked: the call has had its ${this.timeoutMs} ms`);
-    }
-    if (this.isForAll && leftMs > 0) return request({ ...this.options, timeoutMs: leftMs } as Options);
-    const result = await request(this.options);
-    this.endMs = Math.max(this.endMs, this.now() + this.timeoutMs);
-    return result;
-  }
 }

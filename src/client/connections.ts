@@ -63,6 +63,16 @@ export class Connections {
     return this.addresses.length;
   }
 
+  /** Empty until a node has said it. */
+  get clusterId(): string {
+    return this.bond.id;
+  }
+
+  /** Undefined in raft mode, and while it is not known. */
+  primaryOf(key: Uint8Array): string | undefined {
+    return this.slots.primaryFor({ type: 'get', key });
+  }
+
   /** The session to send a request on. */
   sessionFor(request: KvRequest): NodeClient {
     const primary = this.slots.primaryFor(request);

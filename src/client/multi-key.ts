@@ -1,5 +1,7 @@
 /** Requests over many keys: one request a key, atomic for each key and not across keys. */
+import { nowMs } from '../adapters/real-timers.js';
 import { asDcacheError, DcacheError } from '../base/errors.js';
+import type { CallOptions } from './options.js';
 
 /** Requests of one call that are under way at a time, so that a call with a million keys does not crowd the others out. */
 const WIDTH = 512;
@@ -47,4 +49,38 @@ export async function forEachKey<Item, Result>(
   if (failures.length === 0) return results;
   failures.sort((a, b) => a.position - b.position);
   throw new DcacheBatchError(failures, items.length);
+}
+
+/**
+ * The time of a call that is made of many requests. `timeoutMs` of the call is for all of them together. Where there is only that of the client, the
+ * call may take as long as it has to, and ends when no key has been answered for so long.
+ */
+export class CallTime<Options extends CallOptions> {
+  private readonly options: Options | undefined;
+  private readonly timeoutMs: number;
+  private readonly isForAll: boolean;
+  private readonly now: () => number;
+  private endMs: number;
+
+  /** @param timeoutMs of the client */
+  constructor(options: Options | undefined, timeoutMs: number, now = nowMs) {
+    this.now = now;
+    this.options = options;
+    this.isForAll = options?.timeoutMs !== undefined;
+    this.timeoutMs = options?.timeoutMs ?? timeoutMs;
+    this.endMs = now() + this.timeoutMs;
+  }
+
+  /** Makes one of the requests. Rejects when the time is up; it is not sent then. */
+  async run<Result>(request: (options: Options | undefined) => Promise<Result>): Promise<Result> {
+    const leftMs = this.endMs - this.now();
+    // A time that is none is refused with the request.
+    if (leftMs <= 0 && this.timeoutMs > 0) {
+      throw new DcacheError('UNREACHABLE', `not asked: the call has had its ${this.timeoutMs} ms`);
+    }
+    if (this.isForAll && leftMs > 0) return request({ ...this.options, timeoutMs: leftMs } as Options);
+    const result = await request(this.options);
+    this.endMs = Math.max(this.endMs, this.now() + this.timeoutMs);
+    return result;
+  }
 }

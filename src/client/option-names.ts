@@ -45,7 +45,16 @@ const CALLED_ELSEWHERE: readonly (readonly [names: string, here: string])[] = [
   ['count limit batchsize pagesize', 'pageSize'],
 ];
 
-const CLIENT_OPTIONS = ['endpoints', 'timeoutMs', 'codec', 'retryUnknownWrites', 'tls', 'user', 'password'] as const;
+const CLIENT_OPTIONS = [
+  'endpoints',
+  'timeoutMs',
+  'codec',
+  'nearCache',
+  'retryUnknownWrites',
+  'tls',
+  'user',
+  'password',
+] as const;
 const CLIENT_CALLED_ELSEWHERE: readonly (readonly [names: string, here: string])[] = [
   [
     'endpoints endpoint host hosts hostname port ports url urls uri address addresses server servers serverlocations node nodes rootnodes socket path connectionstring connection',
@@ -57,6 +66,7 @@ const CLIENT_CALLED_ELSEWHERE: readonly (readonly [names: string, here: string])
   ],
   ['ttl ttlms stdttl defaultttl expire expires expiration maxage', 'ttlMs with each set'],
   ['codec serializer serialize deserialize stringify parse encoding json', 'codec, like jsonCodec'],
+  ['nearcache clientsidecache localcache l1', "nearCache, a size like '64mb'"],
   ['prefix keyprefix namespace', 'keys that begin with it'],
   ['tls ssl secure ca cert key rejectunauthorized servername', 'tls, like { ca }'],
   ['user username auth login', 'user and password'],

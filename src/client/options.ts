@@ -28,6 +28,11 @@ export interface DcacheClientOptions<V = string> {
    * one writer, or where last night's value is as good as this morning's.
    */
   readonly retryUnknownWrites?: boolean;
+  /**
+   * Keep what was read lately in this process, up to so many bytes: a number, or a size like '64mb'. Reads stay linearizable, since whoever
+   * writes a key waits until this client has let go of it. Off if left out, and without effect in raft mode.
+   */
+  readonly nearCache?: number | string | undefined;
   /** Connect by TLS: `true`, or with an authority and a certificate of one's own. */
   readonly tls?: TlsOptions | boolean | undefined;
   /** Where the cluster knows its users. `default` if there is a password only. */
@@ -105,6 +110,16 @@ export function checkClientOptions<V>(options: DcacheClientOptions<V>): CheckedC
   if (!isTimeout(timeoutMs)) throw new DcacheError('CONFIG_INVALID', timeoutMessage(timeoutMs));
   const dialer = clientDialer(options);
   return { endpoints: [...new Set(endpoints)], timeoutMs: Math.ceil(timeoutMs), retryUnknownWrites, dialer };
+}
+
+/** Of the option `nearCache`; 0: there is none. Throws CONFIG_INVALID. */
+export function nearCacheBytes(size: number | string = 0): number {
+  const [, digits, unit = ''] = /^(\d+(?:\.\d+)?) ?(?:([kmg])i?)?b?$/.exec(String(size).toLowerCase()) ?? [];
+  if (digits !== undefined) return Math.floor(Number(digits) * 1024 ** ['', 'k', 'm', 'g'].indexOf(unit));
+  throw new DcacheError(
+    'CONFIG_INVALID',
+    `nearCache is "${size}"; it must be a number of bytes, or a size like '64mb'`,
+  );
 }
 
 /** In whole ms. Throws INVALID_ARGUMENT. */

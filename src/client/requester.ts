@@ -33,10 +33,10 @@ interface Work {
 }
 
 export class Requester {
-  private readonly connections: Connections;
+  readonly connections: Connections;
   private readonly options: CheckedClientOptions;
-  /** Told of each request before it is sent. */
-  onRequest: (request: KvRequest) => void = () => undefined;
+  /** Told of each request before it is sent. What it returns is called when the request is over. */
+  onRequest: (request: KvRequest) => (() => void) | undefined = () => undefined;
   private readonly order = new KeyOrder();
   private underWay = 0;
   private closing: Promise<void> | undefined;
@@ -69,15 +69,17 @@ export class Requester {
       if (signal?.aborted === true) throw abortError({ request, exposed: false });
       const startedAtMs = nowMs();
       const onReply = (reply: KvReply): void => {
+        onOver?.();
         this.onOver();
         if (answers(request, reply)) resolve(reply);
         else reject(new DcacheError('OUTCOME_UNKNOWN', 'the reply does not fit the request'));
       };
       const onFailed = (error: DcacheError): void => {
+        onOver?.();
         this.onOver();
         reject(error);
       };
-      this.onRequest(request);
+      const onOver = this.onRequest(request);
       this.underWay++;
       if (this.order.mustEnter(request)) {
         this.sendInTurn({ request, timeoutMs, startedAtMs, signal }).then(onReply, onFailed);

@@ -74,6 +74,7 @@ export class EccPlane implements NodePlane {
       processorMs,
       compression: compressionOf(config.compression),
       scripts,
+      driftPercent: settings.timings.driftPercent,
       watch: parts.watch,
       files: new SnapshotFolder(snapshotFolder(config.dataFolder)),
       recoveryRate: settings.recoveryRate,

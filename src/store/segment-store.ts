@@ -397,6 +397,7 @@ export class SegmentStore {
    * fragments; else a fragment that is lost counts as a key.
    */
   lose(numbers: readonly number[]): void {
+    this.values.news?.onAllChanged();
     const byNumber = new Map(numbers.map((number) => [number, new RecordRefs()]));
     for (const { tag, location } of this.partition.recordsIn(new Set(numbers))) {
       byNumber.get(segmentOf(location))?.add(tag, location, 0);

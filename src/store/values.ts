@@ -217,7 +217,7 @@ export class Values {
 
   /** The value whose first record is `view` is about to end. What a flush or an earlier end has left is no key any more. */
   private tellEnd(view: RecordView, reason: RemoveReason): void {
-    if (this.news?.watch.isEmpty !== false || !beginsKey(view.kind) || this.store.isFlushed(view)) return;
+    if (this.news?.isWanted !== true || !beginsKey(view.kind) || this.store.isFlushed(view)) return;
     this.news.onEnded(view.key(), reason);
   }
 

@@ -1,7 +1,8 @@
 /** Calls about many keys: their time, and what a part of their answers keeps alive. */
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { CallTime, DcacheClient } from '../../src/client/client.js';
+import { DcacheClient } from '../../src/client/client.js';
 import { bufferCodec } from '../../src/client/codec.js';
+import { CallTime } from '../../src/client/multi-key.js';
 import type { CallOptions } from '../../src/client/options.js';
 import { FakeNode, mapAnswers } from '../support/fake-node.js';
 

@@ -19,7 +19,7 @@ of all requests is judged by the checker of linearizability.
   --mode raft|ecc     ecc by default
   --nodes N           raft: 3, ecc: 5 by default; at least 3
   --k K, --m M        the code of ecc mode, by the number of nodes by default: RS(3,2) for 5, RS(2,1) for 3
-  --protocol HOW      by which clients work: grpc, the default; redis; or redis-cluster, which asks the node that leads a key
+  --protocol HOW      by which clients work: grpc, the default; near, the same with near caches; redis; or redis-cluster, which asks the node that leads a key
   --channels          a publisher and a subscriber at each node as well: messages come in order, once, behind their writes, and
                       all of them unless the way between their two nodes is disturbed
   --seed S            1 by default
@@ -142,7 +142,7 @@ function parse(args: readonly string[]): Arguments | string {
   if (values.judge !== undefined) return { type: 'judge', file: values.judge };
   const { mode, protocol, network, output, trace } = values;
   if (!isMode(mode)) return `--mode is raft or ecc, not "${mode}"`;
-  if (!isProtocol(protocol)) return `--protocol is grpc, redis or redis-cluster, not "${protocol}"`;
+  if (!isProtocol(protocol)) return `--protocol is grpc, redis or redis-cluster, or near, not "${protocol}"`;
   const seed = Number(values.seed);
   if (!Number.isSafeInteger(seed) || seed < 0) return `--seed is a whole number, not "${values.seed}"`;
   const firstRound = Number(values.round);

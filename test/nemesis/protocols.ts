@@ -4,10 +4,10 @@ import type { DcacheClient } from '../../src/client/client.js';
 import { LibraryAsker, type Asker } from '../support/recorded-requests.js';
 import { RedisAsker } from '../support/redis-asker.js';
 
-export type Protocol = 'grpc' | 'redis' | 'redis-cluster';
+export type Protocol = 'grpc' | 'near' | 'redis' | 'redis-cluster';
 
 export function isProtocol(text: string): text is Protocol {
-  return text === 'grpc' || text === 'redis' || text === 'redis-cluster';
+  return text === 'grpc' || text === 'near' || text === 'redis' || text === 'redis-cluster';
 }
 
 export interface Access {
@@ -23,7 +23,7 @@ export function accessTo(
   protocol: Protocol,
   connect: (endpoints: readonly string[]) => DcacheClient,
 ): Access {
-  if (protocol === 'grpc') {
+  if (protocol === 'grpc' || protocol === 'near') {
     const { endpoints } = cluster;
     return { endpoints, hasVersions: true, connect: (some) => new LibraryAsker(connect(some)) };
   }

@@ -25,7 +25,7 @@ export function describeReport(report: RunReport): string {
   const [done, notDone, unknown] = [sum((r) => r.done), sum((r) => r.notDone), sum((r) => r.unknown)];
   return [
     `${cluster}, seed ${seed}: ${rounds.length} rounds in ${Math.round(seconds)} s over ${protocol}`,
-    `  ${done + notDone + unknown} operations checked, ${notDone} of them not done, ${unknown} unknown`,
+    `  ${done + notDone + unknown} operations checked, ${notDone} of them not done, ${unknown} unknown, ${sum((r) => r.nearHits)} answered near`,
     `  ${sum((r) => r.undecidedKeys)} keys were too tangled for the checker`,
     `  ${keptReads} reads of values whose history was over, ${keptValues} of them at the end`,
     `  ${sum((r) => r.messages.heard)} messages heard, ${sum((r) => r.messages.owed)} of which were not to be missed`,

@@ -56,6 +56,7 @@ export interface RoundReport {
   readonly notDone: number;
   readonly unknown: number;
   readonly messages: MessageCounts;
+  readonly nearHits: number;
   readonly undecidedKeys: number;
   readonly wholeAfterMs: number;
   readonly longestStallMs: number;
@@ -86,7 +87,12 @@ export async function playRound(plan: RoundPlan, parts: RoundParts): Promise<Rou
   writeSync(file, `${historyHeader(kvCodec.model)}\n`);
   const recorder = new HistoryRecorder<KvInput, KvResult>((event) => void writeSync(file, `${historyLine(event)}\n`));
   const losses: string[] = [];
-  const access = accessTo(cluster, protocol, (some) => connect(some, losses));
+  const libraries: DcacheClient[] = [];
+  const access = accessTo(cluster, protocol, (some) => {
+    const client = connect(some, losses, protocol === 'near' ? '1mb' : 0);
+    libraries.push(client);
+    return client;
+  });
   const clients = Array.from({ length: CLIENTS }, (_, i) => access.connect(rotated(access.endpoints, i)));
   // Another one, that knows nothing of what the others have seen.
   const reader = connect(rotated(cluster.endpoints, plan.number), losses);
@@ -124,6 +130,7 @@ export async function playRound(plan: RoundPlan, parts: RoundParts): Promise<Rou
       notDone: count('not-done'),
       unknown: count('unknown'),
       messages,
+      nearHits: libraries.reduce((sum, client) => sum + (client.nearStatistics()?.hits ?? 0), 0),
       undecidedKeys: undecided,
       wholeAfterMs,
       longestStallMs: workload.longestStallMs,
@@ -198,8 +205,8 @@ function keepWhatIsSettled(operations: readonly Operation<KvInput, KvResult>[], 
   }
 }
 
-function connect(endpoints: readonly string[], losses: string[]): DcacheClient {
-  return new DcacheClient({ endpoints }).on('loss', (loss) => losses.push(JSON.stringify(loss)));
+function connect(endpoints: readonly string[], losses: string[], nearCache: string | number = 0): DcacheClient {
+  return new DcacheClient({ endpoints, nearCache }).on('loss', (loss) => losses.push(JSON.stringify(loss)));
 }
 
 function rotated(list: readonly string[], by: number): string[] {

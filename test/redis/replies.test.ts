@@ -2,6 +2,7 @@
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { COMMANDS } from '../../src/adapters/redis/command-table.js';
 import { WITNESSES } from '../../src/adapters/redis/scripts/command-events.js';
+import { testNearCache } from '../client/near/on-a-cluster.js';
 import type { ProcessCluster } from '../support/process-cluster.js';
 import { RedisSocket } from '../support/redis-socket.js';
 import { testAcrossNodes } from './across-nodes.js';
@@ -95,7 +96,9 @@ describe.each(SHAPES)('in %s', (_, shape) => {
     expect(together).toEqual(lines);
   });
 
-  describe('across nodes', () => testAcrossNodes(() => cluster ?? expect.fail('it has started')));
+  const started = (): ProcessCluster => cluster ?? expect.fail('it has started');
+  describe('across nodes', () => testAcrossNodes(started));
+  describe('with a near cache', () => testNearCache(started, shape.mode));
 
   test('HELLO 3 changes what replies look like', async () => {
     await connected(async (socket) => {

@@ -2,6 +2,7 @@
 import { checkLinearizability, type CheckReport } from '../checker/check.js';
 import { kvModel, type KvInput, type KvResult, type KvState } from '../checker/kv-model.js';
 import { SimClient } from './client.js';
+import { NearReader } from './ecc/near-readers.js';
 import { Mishaps } from './mishaps.js';
 import { recover, type Recovery } from './recovery.js';
 import { UserChanges } from './user-changes.js';
@@ -20,6 +21,7 @@ const MAX_CHECKER_STEPS = 300_000;
 export class SimCluster {
   readonly world: World;
   readonly clients: readonly SimClient[];
+  private readonly nearReaders: readonly NearReader[];
   private readonly mishaps: Mishaps;
   private readonly userChanges: UserChanges;
   private recovery: Recovery | undefined;
@@ -31,11 +33,13 @@ export class SimCluster {
     this.clients = Array.from({ length: clients }, (_, i) => new SimClient(world, firstClient + i));
     this.mishaps = new Mishaps(world);
     this.userChanges = new UserChanges(world);
+    const length = world.parameters.ecc === undefined ? 0 : world.parameters.workload.nearReaders;
+    this.nearReaders = Array.from({ length }, (_, i) => new NearReader(world, i, world.prng.fork()));
   }
 
   start(): void {
     for (const node of this.world.nodes) node.start();
-    for (const client of this.clients) client.start();
+    for (const client of [...this.clients, ...this.nearReaders]) client.start();
     this.world.queue.start();
     this.mishaps.start();
     this.userChanges.start();
@@ -45,6 +49,7 @@ export class SimCluster {
   heal(): void {
     this.mishaps.healEverything();
     this.userChanges.stop();
+    for (const reader of this.nearReaders) reader.stop();
     this.recovery = recover(this.world, this.clients);
   }
 

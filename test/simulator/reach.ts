@@ -18,8 +18,8 @@ const IN_ANY_MODE = [
   'waits served in their order',
   'ends of keys told',
 ] as const;
-/** Memory caps are drawn in ecc mode only. */
-const IN_ECC_MODE = ['writes refused for want of memory'] as const;
+/** Memory caps and near caches are drawn in ecc mode only. */
+const IN_ECC_MODE = ['writes refused for want of memory', 'reads answered near', 'copies recalled'] as const;
 
 export type Situation = (typeof IN_ANY_MODE)[number] | (typeof IN_ECC_MODE)[number];
 

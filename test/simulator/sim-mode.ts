@@ -19,7 +19,10 @@ import type { Mishap } from './mishap-kinds.js';
 import type { SimThread } from './thread.js';
 
 /** The data side of one life, on its main thread. */
-export type SimPlane = Pick<DataPlane, 'ask' | 'readAtOnce' | 'onEvents' | 'leave' | 'drain' | 'stop' | 'map'>;
+export type SimPlane = Pick<
+  DataPlane,
+  'ask' | 'readAtOnce' | 'holdable' | 'onEvents' | 'leave' | 'drain' | 'stop' | 'map'
+>;
 
 export interface PlaneParts {
   readonly host: string;

@@ -101,6 +101,11 @@ export class LeaseReader {
     return this.endOf(group) > this.parts.nowMs();
   }
 
+  leftMsFor(group: number): number {
+    this.look();
+    return Math.max(0, this.endOf(group) - this.parts.nowMs());
+  }
+
   /** For most groups. 0: no lease. */
   get leftMs(): number {
     this.look();

@@ -10,12 +10,15 @@ import type { Caller, GetReply, GetRequest, KvRequest } from '../../store/reques
 import type { SegmentStore } from '../../store/segment-store.js';
 import type { PackedTotals } from '../compression/packed-writes.js';
 import type { ControlEvent } from '../control/events.js';
+import type { Holdable } from '../ecc/near-holds.js';
 
 export interface DataPlane {
   /** @param request valid (store/requests.ts). @param forwarded it comes from another node, so it is answered here or not at all. */
   ask(request: KvRequest, timeoutMs: number, forwarded: boolean, caller: Caller): void;
   /** The answer to a valid read that waits for nothing; undefined: it has to be asked. In raft mode all have. */
   readAtOnce?(request: GetRequest): GetReply | undefined;
+  /** Of a key that has been read at once in this step: how a near cache is promised that it stays so. */
+  holdable?(key: Uint8Array): Holdable | undefined;
   /** What the control side tells, in the order in which it happened. Never throws: a failure is reported and ends the node. */
   onEvents(events: readonly ControlEvent[]): void;
   /**

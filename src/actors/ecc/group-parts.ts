@@ -10,6 +10,7 @@ import type { PendingRequest } from '../data/request-router.js';
 import type { PieceSizes } from '../data/upload-queue.js';
 import type { Scheduler } from '../runtime/scheduler.js';
 import type { Slices } from '../runtime/slices.js';
+import type { NearRules } from './near-holds.js';
 import type { DataLinks } from './ports.js';
 import type { RebuildScheduler } from '../recovery/rebuild-scheduler.js';
 import type { ReplicaSpec } from './replica.js';
@@ -22,7 +23,8 @@ export interface NodeParts {
   readonly spec: ReplicaSpec;
   readonly pool: RebuildPool;
   readonly links: Pick<DataLinks, 'send'>;
-  readonly lease: { isHeldFor(group: number): boolean };
+  readonly lease: { isHeldFor(group: number): boolean; leftMsFor(group: number): number };
+  readonly nearRules: NearRules;
   /** Reads are confirmed by the other members; else the lease is enough. */
   readonly confirmsReads: boolean;
   /** Makes values smaller before they are stored. */

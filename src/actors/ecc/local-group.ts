@@ -2,13 +2,14 @@
  * One group that this node has a part in: its replica, a service for every partition that it leads, and its recovery. Feeds the
  * pure core and carries out what comes out of it. Owned by LocalGroups.
  */
-import { assertNever } from '../../base/assert.js';
+import { assert, assertNever } from '../../base/assert.js';
 import type { Logger } from '../../base/log.js';
 import type { Group, GroupMember } from '../../cluster/cluster-map.js';
 import { COLLECTIONS_CLUSTER_VERSION, FLUSH_CLUSTER_VERSION } from '../../cluster/cluster-version.js';
 import type { DataMessage, Effect, ShardRequest } from '../../replication/messages.js';
 import { Recovery } from '../recovery.js';
 import { PacedClock } from '../runtime/scheduler.js';
+import { NearHolds } from './near-holds.js';
 import { Decisions, type LedPartition, type Replica } from './replica.js';
 import type { GroupParts } from './group-parts.js';
 import type { MeteredPlace } from './load-meter.js';
@@ -31,6 +32,8 @@ export class LocalGroup {
   private readonly parts: GroupParts;
   /** By position. */
   private readonly services: (PartitionService | undefined)[] = [];
+  /** By position, of what has ever been led here. */
+  private readonly holds = new Map<number, NearHolds>();
   private readonly handOver: HandOver;
 
   constructor(group: Group, replica: Replica, parts: GroupParts) {
@@ -69,6 +72,26 @@ export class LocalGroup {
     this.recovery.onMap(group);
     this.replica.onMap(group);
     this.confirmation?.onMap(group);
+  }
+
+  letGo(epoch: number): void {
+    this.replica.letGo(epoch);
+    if (epoch === this.replica.epoch) for (const holds of this.holds.values()) holds.recallAll();
+  }
+
+  /** That it has let go is said when no near cache answers for it any more: the next primary waits for no lease then (I30 e). */
+  report(nowMs: number): ReturnType<Replica['report']> {
+    const report = this.replica.report(nowMs);
+    const isHeld = report.letGo.length > 0 && [...this.holds.values()].some(({ isEmpty }) => !isEmpty);
+    return isHeld ? { ...report, letGo: [] } : report;
+  }
+
+  upkeep(): void {
+    this.recovery.upkeep();
+    for (const [position, holds] of this.holds) {
+      const primary = this.services[position]?.primary;
+      if (!holds.isEmpty && primary?.serving === true) holds.upkeep((tag) => primary.store.touchTag(tag));
+    }
   }
 
   beginHandOver(epoch: number): void {
@@ -174,6 +197,7 @@ export class LocalGroup {
       packValue: (key, value) => this.parts.packValue(key, value),
       scripts: this.parts.scripts,
       watch: this.parts.watch,
+      holds: this.holds.get(position) ?? this.newHolds(position),
       confirmation: this.confirmation,
       decisions: new Decisions(primary, this.replica.epoch),
       rebuilder: this.recovery,
@@ -187,6 +211,23 @@ export class LocalGroup {
       onChanged: () => this.parts.pumpLater(this.id),
       giveBack: (pending) => this.parts.giveBack(pending),
     });
+  }
+
+  private newHolds(position: number): NearHolds {
+    const { id, services } = this;
+    const { spec, nearRules: rules, scheduler, lease } = this.parts;
+    const holds = new NearHolds({
+      ...{ partition: id * spec.k + position, rules, scheduler },
+      tagOf: (key) => {
+        const service = services[position];
+        assert(service !== undefined, 'keys are decided where they are led');
+        return service.primary.store.partition.keyTag(key);
+      },
+      sureForMs: () => (services[position]?.mayPromise === true ? lease.leftMsFor(id) : 0),
+      onRecalled: () => services[position]?.onProgress(),
+    });
+    this.holds.set(position, holds);
+    return holds;
   }
 
   /** A segment here was not what was sealed, and has been dropped. Whoever needs it has it rebuilt, and the scrub if nobody does. */

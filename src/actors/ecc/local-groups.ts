@@ -105,6 +105,11 @@ export class LocalGroups {
     for (const { replica } of this.groups.values()) yield replica;
   }
 
+  /** Each has its part of the heartbeats. */
+  get reporting(): Iterable<Pick<Replica, 'report'>> {
+    return this.groups.values();
+  }
+
   /** What each place costs. */
   get loads(): readonly MeteredPlace[] {
     return [...this.groups.values()].map(({ load }) => load);
@@ -204,7 +209,7 @@ export class LocalGroups {
   }
 
   letGo(group: number, epoch: number): void {
-    this.groups.get(group)?.replica.letGo(epoch);
+    this.groups.get(group)?.letGo(epoch);
     this.pumpLater(this.groups.get(group));
   }
 
@@ -259,7 +264,7 @@ export class LocalGroups {
       service.forgetSettled();
       this.keepUp(service);
     }
-    for (const { recovery } of this.groups.values()) recovery.upkeep();
+    for (const group of this.groups.values()) group.upkeep();
     if (this.upkeeps++ % UPKEEPS_PER_ADOPTION !== 0 && !this.parts.spec.memory.isShort) return;
     for (const group of this.groups.values()) group.adoptFolded();
     if (this.lacksInherited) this.mendInherited();

@@ -47,6 +47,7 @@ import {
 } from '../../store/scripts.js';
 import { KeyNews } from '../../store/watch/key-news.js';
 import { KeyWatch } from '../../store/watch/key-watch.js';
+import { areOver, NO_RECALLS, type Recall } from '../../store/watch/recalls.js';
 import type { WriteCost } from '../../store/write-cost.js';
 import { LongScripts } from '../data/long-scripts.js';
 import type { PendingRequest } from '../data/request-router.js';
@@ -55,6 +56,7 @@ import type { Scheduler } from '../runtime/scheduler.js';
 import type { Slices } from '../runtime/slices.js';
 import { Admission } from './admission.js';
 import { LargeWrites } from './large-writes.js';
+import type { Holdable, NearHolds } from './near-holds.js';
 import { PartitionUpkeep } from './partition-upkeep.js';
 import type { SegmentRebuilder } from './ports.js';
 import type { ReadConfirmation } from './read-confirmation.js';
@@ -70,6 +72,7 @@ export interface PartitionServiceParts {
   readonly repacking: Repacking;
   readonly scripts?: ScriptEngine | undefined;
   readonly watch?: KeyWatch | undefined;
+  readonly holds?: NearHolds | undefined;
   readonly rebuilder: SegmentRebuilder;
   readonly lease: { readonly isHeld: boolean };
   /** Undefined: the lease is enough. */
@@ -138,9 +141,9 @@ export class PartitionService {
   constructor(parts: PartitionServiceParts) {
     const { position, primary, repacking, decisions, rebuilder, scheduler, logger, wallMs, largestWriteBytes } = parts;
     this.parts = parts;
-    this.news = new KeyNews(parts.watch ?? new KeyWatch());
+    this.news = new KeyNews(parts.watch ?? new KeyWatch(), parts.holds);
     // Whoever waits here already has heard nothing of what the primary before has done (I24).
-    this.news.watch.onAllChanged();
+    this.news.onAllChanged();
     this.long = new LongScripts(scheduler, () => this.onProgress());
     this.uploads = new LargeWrites({
       ...{ primary, decisions, scheduler, wallMs },
@@ -182,6 +185,7 @@ export class PartitionService {
   /** Begins no change any more, until `resume`. */
   drain(): void {
     this.draining = true;
+    this.parts.holds?.recallAll();
   }
 
   /** The hand-over that it was drained for is over, or has been given up. */
@@ -209,7 +213,9 @@ export class PartitionService {
     const isPlain = (range ?? hash ?? notesMiss) === undefined && confirmation === undefined;
     if (!isPlain || this.hasEnded || !primary.serving || !lease.isHeld) return undefined;
     const { store } = primary;
-    if (primary.uncommittedIndexOf(store.partition.keyTag(key)) > primary.commitIndex) return undefined;
+    const tag = store.partition.keyTag(key);
+    if (this.parts.holds?.recalls.concern(tag) === true) return undefined;
+    if (primary.uncommittedIndexOf(tag) > primary.commitIndex) return undefined;
     const found = store.glance(key);
     if (found === 'unsure') return undefined;
     if (found === 'miss') {
@@ -222,6 +228,21 @@ export class PartitionService {
     this.requestCount++;
     store.touchTag(entry.tag);
     return { type: 'get', value: entry.copyOfValue(slab), version: entry.version };
+  }
+
+  /** Whether near caches may be promised anything now. */
+  get mayPromise(): boolean {
+    return this.parts.primary.serving && !this.draining && !this.hasEnded;
+  }
+
+  /** Of a key for which `readAtOnce` has just had an answer. */
+  holdable(key: Uint8Array): Holdable | undefined {
+    const { primary, holds, wallMs } = this.parts;
+    const { store } = primary;
+    store.values.news = this.news;
+    const endMs = store.glance(key) === 'hit' ? store.entry.expiresAtMs : 0;
+    const ttlMs = endMs === 0 ? 0 : Math.max(1, endMs - wallMs());
+    return holds && { holds, tag: store.partition.keyTag(key), ttlMs };
   }
 
   execute(pending: PendingRequest): void {
@@ -250,6 +271,7 @@ export class PartitionService {
   /** This node is not the primary any more. */
   end(): void {
     this.hasEnded = true;
+    this.parts.holds?.recallAll();
     this.uploads.end();
     this.long.drop();
     const undecided = this.waiting.filter(({ pending }) => !pending.settled).map(({ pending }) => pending);
@@ -439,7 +461,7 @@ export class PartitionService {
     if (!this.parts.endsKeysAtOnce() || othersStay(primary, pending)) return this.flushFrom(pending, FIRST_TAG, 0, 0);
     decisions.forgetMisses();
     const { removed, index } = primary.endAllKeys();
-    this.news.watch.onAllChanged();
+    this.news.onAllChanged();
     this.parts.onChanged();
     pending.exposed = true;
     this.respond(pending, { type: 'flush', removed }, index, true);
@@ -512,6 +534,8 @@ export class PartitionService {
   }
 
   private noteWrite(request: KeyWrite, reply: KvReply, nowMs: number): void {
+    // From here on its keys wait together, those that a script has built as well (I30 d).
+    if (request.type === 'transaction') this.parts.holds?.recallsFor(request);
     if (!this.news.watch.wantsEvents) return;
     const { lastIndex, commitIndex } = this.parts.primary;
     this.news.onWrite(request, reply, nowMs);
@@ -520,7 +544,8 @@ export class PartitionService {
   }
 
   private respond(pending: PendingRequest, reply: KvReply, index: number, hasCommand: boolean): void {
-    const answer = { pending, reply, index, hasCommand };
+    const recalls = this.parts.holds?.recallsFor(pending.request) ?? NO_RECALLS;
+    const answer = { pending, reply, index, hasCommand, recalls };
     if (index <= this.parts.primary.commitIndex) this.answer(answer);
     else this.awaited.add(answer);
   }
@@ -534,6 +559,7 @@ export class PartitionService {
     const { primary, lease } = this.parts;
     const { pending, reply, hasCommand } = answer;
     if (pending.settled) return releaseReply(reply);
+    if (!areOver(answer.recalls)) return this.awaited.add(answer);
     const needsLease = !hasCommand || primary.isAlone;
     if (!primary.serving || (needsLease && !lease.isHeld)) {
       if (!pending.exposed) releaseReply(reply);
@@ -609,6 +635,8 @@ interface AwaitedAnswer {
   readonly index: number;
   /** Whether the request put something into the log itself. */
   readonly hasCommand: boolean;
+  /** Of copies that are older than what it has looked at (I30). */
+  readonly recalls: readonly Recall[];
   /** The other members have said since that this node leads (read-confirmation.ts). */
   readonly isConfirmed?: true;
 }

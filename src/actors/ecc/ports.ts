@@ -103,6 +103,8 @@ export interface ShardStoreParts extends ShardStoreEvents {
   readonly compression?: CompressionOptions | undefined;
   /** Undefined: scripts are refused. */
   readonly scripts?: ScriptEngine | undefined;
+  /** As the leases reckon with it; the default if left out. */
+  readonly driftPercent?: number;
   /** Who wants to hear of keys; undefined: nobody ever does. */
   readonly watch?: KeyWatch | undefined;
   readonly files: SnapshotFiles;

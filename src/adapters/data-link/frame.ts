@@ -23,7 +23,7 @@ export const MARK = 0xdc;
 /**
  * Position is the number on the wire. From `forwarding` on they are of forwarding links (adapters/forwarding/), which only nodes that have
  * said that they take them are sent: older ones know none of these. `client` begins the link of a client, `pubsub`
- * one over which a node tells another what was published, `control` one between control threads.
+ * one over which a node tells another what was published, `control` one between control threads, `near` that of a near cache.
  */
 const TYPES = [
   'refusal',
@@ -38,6 +38,7 @@ const TYPES = [
   'client',
   'pubsub',
   'control',
+  'near',
 ] as const;
 export type FrameType = (typeof TYPES)[number];
 

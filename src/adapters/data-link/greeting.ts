@@ -96,7 +96,7 @@ export function readGreeting(payload: Uint8Array): Greeting {
 export const MAX_GUEST_GREETING_BYTES = 8 * 1024;
 
 /** Of links to the port for clients: what the two ends say first, in frames of this type. */
-export type GuestType = Extract<FrameType, 'client' | 'pubsub'>;
+export type GuestType = Extract<FrameType, 'client' | 'pubsub' | 'near'>;
 
 export interface GuestGreeting {
   readonly clusterId: string;

@@ -8,6 +8,7 @@ import { eventLoopScheduler } from '../../actors/runtime/scheduler.js';
 import { asDcacheError, DcacheError } from '../../base/errors.js';
 import type { Logger } from '../../base/log.js';
 import type { Identity, Visitor } from '../../service/access.js';
+import { NearSession } from '../../service/near/near-session.js';
 import { Connection, type ConnectionListener, type ConnectionTimings } from '../data-link/connection.js';
 import { type Frame, LinkFault } from '../data-link/frame.js';
 import {
@@ -18,6 +19,8 @@ import {
   readGuestGreeting,
   refusalFrame,
 } from '../data-link/greeting.js';
+import { TO_HOLDER, TO_NODE } from '../near/near-codec.js';
+import { NearEnd } from '../near/near-link.js';
 import { guestOf } from '../pubsub/guest.js';
 import type { PubSub } from '../pubsub/pubsub.js';
 import { visitorWith } from '../security/basic-login.js';
@@ -29,7 +32,7 @@ const TIMINGS: ConnectionTimings = { pulseMs: 5_000, greetingMs: 2_000 };
 export class ClientLinks {
   private readonly service: RpcServer;
   private readonly links: ForwardingServer;
-
+  private readonly nearLinks = new Set<Connection>();
   private readonly pubSub: PubSub | undefined;
 
   /** @param pubSub takes what other nodes publish */
@@ -52,6 +55,7 @@ export class ClientLinks {
 
   /** Takes no more links; what has been accepted is answered, for at most `graceMs`. */
   close(graceMs: number): Promise<void> {
+    for (const connection of this.nearLinks) connection.close();
     return this.links.close(graceMs);
   }
 
@@ -74,7 +78,9 @@ export class ClientLinks {
       const heir =
         type === 'client'
           ? this.takeForRequests(connection, visitor, address)
-          : this.takeForChannels(connection, visitor, address);
+          : type === 'near'
+            ? this.takeNear(connection, visitor)
+            : this.takeForChannels(connection, visitor, address);
       if (heir === undefined) return connection.close();
       connection.handTo(heir);
       connection.send(guestGreetingFrame(type, { clusterId }));
@@ -88,6 +94,30 @@ export class ClientLinks {
     if (address === '') return this.links.take(connection, { name: visitor.address, visitor, forwards: false });
     if (visitor.mayForward) return this.links.take(connection, { name: address, visitor, forwards: true });
     throw new DcacheError('NOT_ALLOWED', 'only nodes of this cluster pass on the requests of others');
+  }
+
+  private takeNear(connection: Connection, visitor: Visitor): ConnectionListener {
+    const { service } = this;
+    visitor.may('read');
+    const session: NearSession = new NearSession({
+      read: (key) => service.readAtOnce(visitor, { type: 'get', key }, false),
+      holdable: (key) => service.plane.holdable?.(key),
+      send: (message) => end.send(message),
+      scheduler: eventLoopScheduler,
+      metrics: service.metrics,
+    });
+    // He may hold what he is not to read any more.
+    const forgetUsers = service.access.listen(() => connection.close());
+    this.nearLinks.add(connection);
+    const end = new NearEnd(connection, TO_HOLDER, TO_NODE, {
+      onMessage: (message) => session.onMessage(message),
+      onClosed: () => {
+        forgetUsers();
+        this.nearLinks.delete(connection);
+        session.onClosed();
+      },
+    });
+    return end;
   }
 
   private takeForChannels(connection: Connection, visitor: Visitor, address: string): ConnectionListener | undefined {
@@ -109,7 +139,7 @@ class Arrival implements ConnectionListener {
 
   onFrames(frames: readonly Frame[]): boolean {
     const [first] = frames;
-    const isGreeting = first?.type === 'client' || first?.type === 'pubsub';
+    const isGreeting = first?.type === 'client' || first?.type === 'pubsub' || first?.type === 'near';
     if (!isGreeting || frames.length > 1 || this.hasGreeted) {
       throw new LinkFault('malformed', 'a client greets once, and waits for the answer');
     }

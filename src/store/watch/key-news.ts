@@ -8,27 +8,55 @@ import type { RemoveReason } from '../location-commands.js';
 import type { KeyEvent, KvReply, KvRequest } from '../requests.js';
 import { eventsOf } from './key-events.js';
 import type { KeyWatch } from './key-watch.js';
+import { areOver, NO_RECALLS, type Recall } from './recalls.js';
+
+/** The copies that others have of the keys of a store, where answers wait for them: in ecc mode (recalls.ts). */
+export interface KeptCopies {
+  readonly isEmpty: boolean;
+  /** @param key undefined: any */
+  onChanged(key: Uint8Array | undefined): void;
+  /** What has to be over before anything is told of those keys. */
+  recallsOf(keys: readonly { readonly key: Uint8Array }[]): readonly Recall[];
+}
+
+interface Decided {
+  readonly index: number;
+  readonly events: readonly KeyEvent[];
+  readonly recalls: readonly Recall[];
+}
 
 export class KeyNews {
   readonly watch: KeyWatch;
+  private readonly copies: KeptCopies | undefined;
   /** Of the change that is being decided. */
   private fresh: KeyEvent[] = [];
   /** Ascending by index. */
-  private readonly decided: { readonly index: number; readonly events: readonly KeyEvent[] }[] = [];
+  private readonly decided: Decided[] = [];
 
-  constructor(watch: KeyWatch) {
+  constructor(watch: KeyWatch, copies?: KeptCopies) {
     this.watch = watch;
+    this.copies = copies;
+  }
+
+  get isWanted(): boolean {
+    return !this.watch.isEmpty || this.copies?.isEmpty === false;
+  }
+
+  /** Any key may have changed. */
+  onAllChanged(): void {
+    this.watch.onAllChanged();
+    this.copies?.onChanged(undefined);
   }
 
   /** The key has another value, or another end. Keys are borrowed for the call, here and below. */
   onPut(key: Uint8Array, isNew: boolean): void {
-    if (this.watch.isEmpty) return;
-    this.watch.onChanged(key);
+    if (!this.isWanted) return;
+    this.onChanged(key);
     if (isNew) this.note({ of: 'n', name: 'new', key });
   }
 
   onEnded(key: Uint8Array, reason: RemoveReason): void {
-    this.watch.onChanged(key);
+    this.onChanged(key);
     if (reason === 'expire') this.note({ of: 'x', name: 'expired', key });
     else if (reason === 'evict') this.note({ of: 'e', name: 'evicted', key });
   }
@@ -44,13 +72,15 @@ export class KeyNews {
   /** What has happened since the last call stands in the log up to `index`. */
   onLogged(index: number): void {
     if (this.fresh.length === 0) return;
-    this.decided.push({ index, events: this.fresh });
+    const recalls = this.fresh.flatMap((event) => this.copies?.recallsOf([event]) ?? NO_RECALLS);
+    this.decided.push({ index, events: this.fresh, recalls });
     this.fresh = [];
   }
 
   onCommitted(index: number): void {
     if (this.decided.length === 0) return;
-    const count = this.decided.findLastIndex((each) => each.index <= index) + 1;
+    const first = this.decided.findIndex((each) => each.index > index || !areOver(each.recalls));
+    const count = first < 0 ? this.decided.length : first;
     for (const { events } of this.decided.splice(0, count)) for (const event of events) this.watch.tell(event);
   }
 
@@ -60,6 +90,11 @@ export class KeyNews {
     const events = this.fresh;
     this.fresh = [];
     if (isOwn) for (const event of events) this.watch.tell(event);
+  }
+
+  private onChanged(key: Uint8Array): void {
+    this.watch.onChanged(key);
+    this.copies?.onChanged(key);
   }
 
   private note(event: KeyEvent): void {

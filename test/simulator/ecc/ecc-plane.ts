@@ -1,4 +1,5 @@
 /** The data side of one life in ecc mode: the objects of the real node on simulated links, clocks and codec pool. */
+import type { Holdable } from '../../../src/actors/ecc/near-holds.js';
 import { NULL_METRICS } from '../../../src/base/metrics.js';
 import { leasePublisher, leaseReader, newLeaseMemory } from '../../../src/actors/control/lease-memory.js';
 import type { ControlEvent } from '../../../src/actors/control/events.js';
@@ -178,6 +179,10 @@ export class EccSimPlane implements SimPlane {
 
   ask(request: KvRequest, timeoutMs: number, forwarded: boolean, caller: Caller): void {
     this.side.ask(request, timeoutMs, forwarded, caller);
+  }
+
+  holdable(key: Uint8Array): Holdable | undefined {
+    return this.side.holdable(key);
   }
 
   get map(): SimPlane['map'] {

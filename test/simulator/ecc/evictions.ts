@@ -8,6 +8,7 @@
  * nothing. To the history, the key is missing or as it was, from each of them on. A hash ends at once, with its first record.
  */
 import { visitEntry } from '../../../src/replication/entry-codec.js';
+import { PROMISE_MS } from '../../../src/service/near/messages.js';
 import { decodeHeadValue } from '../../../src/store/fragments.js';
 import type { Location } from '../../../src/store/layout.js';
 import { isNumbered, RECORD_HEAD, RECORD_REMAINS, type RecordRefs, RecordView } from '../../../src/store/record.js';
@@ -78,7 +79,10 @@ export class Evictions {
     const isWhole = found.some((each) => each?.records === records.count);
     const type = isWhole ? 'delete' : 'lose';
     const call = history.invoke('eviction', { key, input: { type } }, time.nowMs);
-    call.done(type === 'delete' ? { type, deleted: true } : { type }, time.nowMs);
+    const end = (): void => call.done(type === 'delete' ? { type, deleted: true } : { type }, time.nowMs);
+    // Nobody can know of it before near caches have let go of the key (I30).
+    if (this.world.parameters.workload.nearReaders > 0) time.after(1.1 * PROMISE_MS, end);
+    else end();
   }
 
   private onHashEnded(hash: string): void {

@@ -3,6 +3,7 @@
  * 'group'` are hunted in one group under random interleavings (test/replication/group-world.ts), those with `world: 'leases'` in a
  * cluster of nothing but leases and maps (test/cluster/lease-simulation.ts).
  */
+import { NEAR_MUTATIONS } from './near-mutations.mjs';
 
 /** @type {readonly import('./mutations.mjs').Mutation[]} */
 export const ECC_MUTATIONS = [
@@ -487,8 +488,8 @@ export const ECC_MUTATIONS = [
     name: 'event-told-before-its-commit',
     breaks: 'I25: an event is told when its entry is committed',
     file: 'src/store/watch/key-news.ts',
-    find: '(each) => each.index <= index',
-    put: '() => index >= 0',
+    find: 'each.index > index || ',
+    put: '',
   },
   {
     name: 'remains-never-cleared',
@@ -504,4 +505,5 @@ export const ECC_MUTATIONS = [
     find: 'old?.run ?? values.nextRun()',
     put: 'old?.run ?? (values.remains.position[1] || values.nextRun())',
   },
+  ...NEAR_MUTATIONS,
 ];

@@ -1,13 +1,15 @@
 /**
  * Runs seeds until one fails: the program that a planted bug is built into (bin/mutants.mjs).
- * Arguments: mode (of the whole cluster's simulator; `group`: one group under random interleavings; `leases`: leases and maps alone),
+ * Arguments: mode (of the whole cluster's simulator; `group`: one group under random interleavings; `leases`: leases and maps alone;
+ * `near`: ecc mode with near readers),
  * first seed, number of seeds. The last line of its output is the outcome as JSON.
  */
 import { isMode } from '../../../src/base/ids.js';
 import { LeaseSimulation } from '../../cluster/lease-simulation.js';
 import { playGroup } from '../../replication/group-play.js';
 import { playHeldUpAck } from '../../replication/held-up-ack.js';
-import { run } from '../run.js';
+import { run, type RunReport, runWith } from '../run.js';
+import { drawParameters } from '../scenario/parameters.js';
 
 export interface HuntOutcome {
   readonly caught: boolean;
@@ -39,10 +41,19 @@ async function noticed(mode: string, seed: number): Promise<string | undefined> 
     });
   }
   if (mode === 'leases') return thrown(() => new LeaseSimulation(seed, { k, m }).run(LEASES_MS));
-  if (!isMode(mode)) throw new Error(`${mode} is no mode`);
-  const { verdict } = await run(seed, mode);
+  if (!isMode(mode) && mode !== 'near') throw new Error(`${mode} is no mode`);
+  const { verdict } = await (mode === 'near' ? runNear(seed) : run(seed, mode));
   if (verdict.type === 'passed') return undefined;
   return verdict.type === 'violation' ? verdict.invariant : `${verdict.type}: ${verdict.details.split('\n')[0]}`;
+}
+
+/** Few keys, which are all held, and written seldom enough for their copies to live through mishaps. */
+function runNear(seed: number): Promise<RunReport> {
+  const drawn = drawParameters(seed, 'ecc');
+  const keys = Math.min(drawn.workload.keys, 12);
+  const few = { keys, keyNames: drawn.workload.keyNames.slice(0, keys), maxThinkMs: 60, maxValueBytes: 20 };
+  const workload = { ...drawn.workload, ...few, nearReaders: 2, queueWorkers: 0, hashesPercent: 0 };
+  return runWith(seed, { ...drawn, workload });
 }
 
 /** What `play` fails with, cut short. */

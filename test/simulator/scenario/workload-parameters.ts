@@ -42,6 +42,8 @@ export interface WorkloadParameters {
   readonly databasesPercent: number;
   /** Further clients, who wait for the elements of a list (queues/). */
   readonly queueWorkers: number;
+  /** Further clients, who have a near cache (ecc/near-readers.ts); in ecc mode. */
+  readonly nearReaders: number;
   /** How many operations each client asks for, filling apart, until everything is healed. */
   readonly maxOperations: number;
 }
@@ -67,6 +69,7 @@ export function drawWorkload(draw: Draw): WorkloadParameters {
     hashesPercent: draw.one('hashes', 0, 10, 30),
     databasesPercent: draw.one('databases', 0, 5, 20),
     queueWorkers: draw.one('workers of a queue', 0, 0, 1, 4),
+    nearReaders: draw.one('near readers', 0, 0, 2),
     maxOperations: Infinity,
   };
 }

@@ -1,0 +1,147 @@
+/**
+ * What a near cache holds of one node, over one link (docs/replication.md, I30). It has no socket and no timer, so that the simulator runs it too.
+ * A promise counts from when it was asked for: however long the answer takes, it ends here before it does at the node.
+ */
+import { isAscii } from 'node:buffer';
+import { assertNever } from '../../base/assert.js';
+import type { Found, HeldKey, Promised, Term, ToHolder, ToNode } from '../../service/near/messages.js';
+import { ALL_KEYS, type Recalled } from '../../store/watch/recalls.js';
+import type { Copies, Lease } from './copies.js';
+
+/** Undefined: the read has to go the usual way. Bytes are borrowed for the call. */
+export type OnFound = (found: Found | undefined) => void;
+
+interface Asked {
+  readonly atMs: number;
+  /** Of the key; undefined: it is a renewal. */
+  readonly name: string | undefined;
+  onFound: OnFound | undefined;
+  next: Asked | undefined;
+}
+
+export class Holding {
+  private readonly copies: Copies;
+  private readonly send: (message: ToNode) => void;
+  private readonly nowMs: () => number;
+  /** By partition. */
+  private readonly leases = new Map<number, Lease>();
+  /** Questions without an answer, as a list from the oldest on. */
+  private first: Asked | undefined;
+  private last: Asked | undefined;
+  private isRenewing = false;
+
+  constructor(copies: Copies, send: (message: ToNode) => void, nowMs: () => number) {
+    this.copies = copies;
+    this.send = send;
+    this.nowMs = nowMs;
+  }
+
+  /** Since when the node owes an answer; Infinity: it does not. */
+  get owesSinceMs(): number {
+    return this.first?.atMs ?? Infinity;
+  }
+
+  /** @param name by which its copy is found */
+  read(name: string, key: Uint8Array, onFound: OnFound): void {
+    this.ask({ type: 'read', key }, name, onFound);
+  }
+
+  /** False while the last one is under way. @param hits for the node's metrics */
+  renew(hits: number): boolean {
+    if (this.isRenewing) return false;
+    this.isRenewing = true;
+    const forgotten: HeldKey[] = [];
+    for (const [partition, lease] of this.leases) {
+      for (const tag of lease.forgotten) forgotten.push({ partition, tag });
+      [lease.forgetting, lease.forgotten] = [lease.forgotten, lease.forgetting];
+    }
+    this.ask({ type: 'renew', hits, forgotten }, undefined, undefined);
+    return true;
+  }
+
+  onMessage(message: ToHolder): void {
+    if (message.type === 'recall') {
+      this.drop(message.partition, message.tag);
+      return this.send({ type: 'released' });
+    }
+    const asked = this.first;
+    if (asked === undefined) return; // it is closed
+    this.first = asked.next;
+    switch (message.type) {
+      case 'found':
+        if (message.promised !== undefined) this.keep(asked, message, message.promised);
+        return asked.onFound?.(message);
+      case 'declined':
+        return asked.onFound?.(undefined);
+      case 'renewed':
+        this.isRenewing = false;
+        for (const term of message.terms) this.extend(term, asked);
+        for (const { forgetting } of this.leases.values()) forgetting.clear();
+        return;
+      default:
+        assertNever(message, 'message to a near cache');
+    }
+  }
+
+  /** Those who wait for a read go the usual way. */
+  giveUp(): void {
+    for (let asked = this.first; asked !== undefined; asked = asked.next) {
+      asked.onFound?.(undefined);
+      asked.onFound = undefined;
+    }
+  }
+
+  /** The link is over, or about to be: nothing is asked any more. */
+  close(): void {
+    for (const partition of this.leases.keys()) this.drop(partition, ALL_KEYS);
+    this.giveUp();
+    this.first = undefined;
+    this.send({ type: 'goodbye' });
+  }
+
+  private ask(message: ToNode, name: string | undefined, onFound: OnFound | undefined): void {
+    const asked = { atMs: this.nowMs(), name, onFound, next: undefined };
+    if (this.first === undefined || this.last === undefined) this.first = asked;
+    else this.last.next = asked;
+    this.last = asked;
+    this.send(message);
+  }
+
+  private keep(asked: Asked, { value, version }: Found, promised: Promised): void {
+    const { tag, ttlMs } = promised;
+    const { name, atMs } = asked;
+    const lease = this.extend(promised, asked);
+    if (name === undefined || lease.forgetting.has(tag)) return;
+    const text = value && Buffer.from(value.buffer, value.byteOffset, value.length).toString('latin1');
+    const endMs = ttlMs === 0 ? undefined : atMs + ttlMs;
+    this.copies.add({
+      name,
+      text,
+      isAscii: value !== null && isAscii(value),
+      version,
+      endMs,
+      lease,
+      tag,
+      isRead: false,
+    });
+  }
+
+  private extend({ partition, forMs }: Term, { atMs }: Asked): Lease {
+    let lease = this.leases.get(partition);
+    if (lease === undefined) {
+      lease = { untilMs: -Infinity, byTag: new Map(), forgotten: new Set(), forgetting: new Set() };
+      this.leases.set(partition, lease);
+    }
+    lease.untilMs = Math.max(lease.untilMs, atMs + forMs);
+    return lease;
+  }
+
+  private drop(partition: number, tag: Recalled): void {
+    const lease = this.leases.get(partition);
+    if (lease === undefined) return;
+    if (tag !== ALL_KEYS) return this.copies.remove(lease.byTag.get(tag));
+    for (const copy of lease.byTag.values()) this.copies.remove(copy);
+    // The node has forgotten the end as well.
+    lease.untilMs = -Infinity;
+  }
+}

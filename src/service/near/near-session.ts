@@ -1,0 +1,148 @@
+/**
+ * One near cache as a node knows it, for as long as its link stands and what it was promised lasts (docs/replication.md, I30). Only what can be
+ * read at once is answered here, so that the answer, its promise and later recalls leave in the order in which they were decided.
+ */
+import type { Holdable, Holder, NearHolds } from '../../actors/ecc/near-holds.js';
+import type { Scheduler } from '../../actors/runtime/scheduler.js';
+import { assertNever } from '../../base/assert.js';
+import type { Counter, Metrics } from '../../base/metrics.js';
+import { ALL_KEYS, Recall, type Recalled } from '../../store/watch/recalls.js';
+import { type Found, type HeldKey, PROMISE_MS, type Promised, type ToHolder, type ToNode } from './messages.js';
+
+export interface NearSessionParts {
+  /** Undefined: not at once, or not for him. */
+  readonly read: (key: Uint8Array) => Found | undefined;
+  readonly holdable: (key: Uint8Array) => Holdable | undefined;
+  readonly send: (message: ToHolder) => void;
+  readonly scheduler: Scheduler;
+  readonly metrics: Metrics;
+}
+
+/** Who has kept a writer waiting to the end is promised nothing for so long; twice as long if he does it again soon. */
+const FIRST_BAN_MS = 10_000;
+const LONGEST_BAN_MS = 320_000;
+
+interface Sent {
+  readonly atMs: number;
+  /** Ends the wait for it; undefined: there was none. */
+  readonly finish: (() => void) | undefined;
+}
+
+export class NearSession implements Holder {
+  private readonly parts: NearSessionParts;
+  private readonly counters: Readonly<Record<'hits' | 'recalls' | 'seconds', Counter>>;
+  /** In which he has been promised something. */
+  private readonly partitions = new Map<number, NearHolds>();
+  /** Recalls without an answer, by their numbers from `answered` on. */
+  private readonly sent = new Map<number, Sent>();
+  private answered = 0;
+  private ban = { untilMs: -Infinity, forMs: 0 };
+
+  constructor(parts: NearSessionParts) {
+    const { metrics } = parts;
+    this.parts = parts;
+    this.counters = {
+      hits: metrics.counter('nearHits', {}),
+      recalls: metrics.counter('nearRecalls', {}),
+      seconds: metrics.counter('nearWaitSeconds', {}),
+    };
+  }
+
+  onMessage(message: ToNode): void {
+    switch (message.type) {
+      case 'read':
+        return this.onRead(message.key);
+      case 'renew':
+        this.counters.hits.add(message.hits);
+        return this.onRenew(message.forgotten);
+      case 'released':
+        return this.onReleased();
+      case 'goodbye':
+        return this.forgetAll();
+      default:
+        assertNever(message, 'message of a near cache');
+    }
+  }
+
+  /** He may not have noticed. Twice a promise is more than any drift makes of it. */
+  onClosed(): void {
+    this.parts.scheduler.after(2 * PROMISE_MS, () => this.forgetAll());
+  }
+
+  recall(partition: number, tag: Recalled, untilMs: number): Recall | undefined {
+    const { scheduler, send } = this.parts;
+    const atMs = scheduler.nowMs();
+    const recall = untilMs > atMs ? new Recall() : undefined;
+    send({ type: 'recall', partition, tag });
+    this.sent.set(this.answered + this.sent.size, { atMs, finish: recall && this.waitFor(recall, atMs, untilMs) });
+    return recall;
+  }
+
+  private waitFor(recall: Recall, atMs: number, untilMs: number): () => void {
+    const { scheduler } = this.parts;
+    // A timer may come a little early.
+    const look = (): void => {
+      if (scheduler.nowMs() >= untilMs) finish();
+      else cancel = scheduler.after(1, look);
+    };
+    let cancel = scheduler.after(Math.ceil(untilMs - atMs), look);
+    const finish = (): void => {
+      if (recall.isOver) return;
+      cancel();
+      this.counters.recalls.add();
+      this.counters.seconds.add((scheduler.nowMs() - atMs) / 1000);
+      recall.end();
+    };
+    return finish;
+  }
+
+  private onRead(key: Uint8Array): void {
+    const { read, send } = this.parts;
+    const found = read(key);
+    if (found === undefined) return send({ type: 'declined' });
+    send({ type: 'found', value: found.value, version: found.version, promised: this.promise(key) });
+  }
+
+  private promise(key: Uint8Array): Promised | undefined {
+    const holdable = this.isTrusted ? this.parts.holdable(key) : undefined;
+    if (holdable === undefined) return undefined;
+    const { holds, tag, ttlMs } = holdable;
+    const { partition } = holds;
+    const forMs = holds.promise(this, tag);
+    this.partitions.set(partition, holds);
+    return forMs === 0 ? undefined : { partition, tag, forMs, ttlMs };
+  }
+
+  private onRenew(forgotten: readonly HeldKey[]): void {
+    for (const { partition, tag } of forgotten) this.partitions.get(partition)?.forget(this, tag);
+    const held = this.isTrusted ? [...this.partitions] : [];
+    const terms = held.map(([partition, holds]) => ({ partition, forMs: holds.renew(this) }));
+    this.parts.send({ type: 'renewed', terms });
+  }
+
+  private onReleased(): void {
+    const oldest = this.sent.get(this.answered);
+    if (oldest === undefined) return;
+    const nowMs = this.parts.scheduler.nowMs();
+    if (oldest.finish !== undefined && nowMs - oldest.atMs > PROMISE_MS && nowMs > this.ban.untilMs) {
+      const isAgain = nowMs < this.ban.untilMs + LONGEST_BAN_MS;
+      const forMs = isAgain ? Math.min(LONGEST_BAN_MS, 2 * this.ban.forMs) : FIRST_BAN_MS;
+      this.ban = { untilMs: nowMs + forMs, forMs };
+    }
+    this.sent.delete(this.answered++);
+    oldest.finish?.();
+  }
+
+  /** Not while he owes an answer for long: else whoever renews and never answers would hold up writer after writer. */
+  private get isTrusted(): boolean {
+    const nowMs = this.parts.scheduler.nowMs();
+    return nowMs > this.ban.untilMs && nowMs - (this.sent.get(this.answered)?.atMs ?? nowMs) <= PROMISE_MS;
+  }
+
+  private forgetAll(): void {
+    for (const holds of this.partitions.values()) holds.forget(this, ALL_KEYS);
+    this.partitions.clear();
+    for (const { finish } of this.sent.values()) finish?.();
+    this.sent.clear();
+  }
+}

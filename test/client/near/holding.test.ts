@@ -1,0 +1,167 @@
+/** A near cache and the table of a primary, message by message on virtual time (docs/replication.md, I30). */
+import { beforeEach, expect, test } from 'vitest';
+import { NearHolds, type NearRules } from '../../../src/actors/ecc/near-holds.js';
+import { messagesIn, type NearCodec, TO_HOLDER, TO_NODE } from '../../../src/adapters/near/near-codec.js';
+import { ByteWriter } from '../../../src/base/byte-writer.js';
+import { NULL_METRICS } from '../../../src/base/metrics.js';
+import { Copies } from '../../../src/client/near/copies.js';
+import { Holding } from '../../../src/client/near/holding.js';
+import type { ToHolder, ToNode } from '../../../src/service/near/messages.js';
+import { NearSession } from '../../../src/service/near/near-session.js';
+import { areOver } from '../../../src/store/watch/recalls.js';
+import { VirtualScheduler } from '../../support/virtual-scheduler.js';
+
+const TWO_COPIES_BYTES = 500;
+
+let scheduler: VirtualScheduler;
+let rules: NearRules;
+let holds: NearHolds;
+let session: NearSession;
+let copies: Copies;
+let holding: Holding;
+let asked: ToNode[];
+let told: ToHolder[];
+let leaseMs: number;
+let ttlMs: number;
+
+const tagOf = (key: Uint8Array): number => -(key[0] ?? 0);
+
+function overTheWire<Message>(codec: NearCodec<Message>, message: Message): readonly Message[] {
+  const writer = new ByteWriter();
+  codec.write(writer, message);
+  return messagesIn(codec, writer.uint8(0).align(8).finish());
+}
+
+beforeEach(() => {
+  scheduler = new VirtualScheduler();
+  [asked, told, leaseMs, ttlMs] = [[], [], 1_000, 0];
+  rules = { drift: 1.1, pairsLeft: 10 };
+  holds = new NearHolds({
+    partition: 7,
+    rules,
+    scheduler,
+    tagOf,
+    sureForMs: () => leaseMs,
+    onRecalled: () => undefined,
+  });
+  session = new NearSession({
+    ...{ scheduler, metrics: NULL_METRICS },
+    read: (key) => ({ value: key, version: 1 }),
+    holdable: (key) => ({ holds, tag: tagOf(key), ttlMs }),
+    send: (message) => told.push(...overTheWire(TO_HOLDER, message)),
+  });
+  copies = new Copies(TWO_COPIES_BYTES);
+  holding = new Holding(
+    copies,
+    (message) => asked.push(...overTheWire(TO_NODE, message)),
+    () => scheduler.nowMs(),
+  );
+});
+
+const nodeHears = (): void => asked.splice(0).forEach((message) => session.onMessage(message));
+const ask = (name: string): void => holding.read(name, Buffer.from(name), () => undefined);
+const isNear = (name: string): boolean => copies.find(name, scheduler.nowMs()) !== undefined;
+const change = (name: string): void => holds.onChanged(Buffer.from(name));
+const mayAnswer = (...names: string[]): boolean =>
+  areOver(holds.recallsOf(names.map((name) => ({ key: Buffer.from(name) }))));
+
+function talk(): void {
+  nodeHears();
+  for (const message of told.splice(0)) holding.onMessage(message);
+  nodeHears();
+}
+
+function read(...names: string[]): void {
+  names.forEach(ask);
+  talk();
+}
+
+test('a change waits for the holder of its key, and no other does', () => {
+  read('a', 'b');
+  change('a');
+  change('c');
+  expect([isNear('a'), mayAnswer('a'), mayAnswer('b'), mayAnswer('c')]).toEqual([true, false, true, true]);
+  talk();
+  expect([isNear('a'), mayAnswer('a'), isNear('b')]).toEqual([false, true, true]);
+});
+
+test('keys that were in one step with a recalled one wait with it, and so on', () => {
+  read('a');
+  change('a');
+  expect([mayAnswer('a', 'b'), mayAnswer('b', 'c'), mayAnswer('c')]).toEqual([false, false, false]);
+  talk();
+  expect(mayAnswer('c')).toBe(true);
+});
+
+test('who says nothing is waited for once, with room for drift, and then promised nothing for a while', async () => {
+  read('a', 'b');
+  change('a');
+  await scheduler.advance(329);
+  expect([isNear('a'), mayAnswer('a')]).toEqual([false, false]);
+  await scheduler.advance(2);
+  change('b');
+  expect([mayAnswer('a'), mayAnswer('b')]).toEqual([true, true]);
+  talk();
+  read('a');
+  expect(isNear('a')).toBe(false);
+  await scheduler.advance(10_001);
+  read('a');
+  expect(isNear('a')).toBe(true);
+});
+
+test('a promise counts from the question, and ends before the lease and with the value', async () => {
+  leaseMs = 111;
+  ask('a');
+  await scheduler.advance(99);
+  talk();
+  expect(isNear('a')).toBe(true);
+  await scheduler.advance(1);
+  expect(isNear('a')).toBe(false);
+  ttlMs = 5;
+  read('b');
+  await scheduler.advance(5);
+  expect([isNear('a'), isNear('b')]).toEqual([true, false]);
+});
+
+test('after a long rest a renewal makes those copies good again that have not changed', async () => {
+  read('a', 'b');
+  await scheduler.advance(60_000);
+  change('a');
+  expect(mayAnswer('a')).toBe(true);
+  holding.renew(0);
+  talk();
+  expect([isNear('a'), isNear('b')]).toEqual([false, true]);
+});
+
+test('a link that breaks frees nothing before its time, a goodbye does', () => {
+  read('a');
+  session.onClosed();
+  change('a');
+  expect(mayAnswer('a')).toBe(false);
+  holding.close();
+  nodeHears();
+  expect([mayAnswer('a'), holds.isEmpty, rules.pairsLeft, copies.bytes]).toEqual([true, true, 10, 0]);
+});
+
+test('what was not read makes room, and is not kept again while the node is told to forget it', () => {
+  read('a', 'b');
+  isNear('a');
+  read('c');
+  ask('b');
+  holding.renew(0);
+  talk();
+  expect(['a', 'b', 'c'].map(isNear)).toEqual([true, false, true]);
+  expect(rules.pairsLeft).toBe(8);
+});
+
+test('held keys count as read; a full table promises nothing, and takes back what those hold who rest', async () => {
+  rules.pairsLeft = 1;
+  read('a', 'b');
+  const touched: number[] = [];
+  holds.upkeep((tag) => touched.push(tag));
+  expect([isNear('a'), isNear('b')]).toEqual([true, false]);
+  await scheduler.advance(1_000);
+  holds.upkeep((tag) => touched.push(tag));
+  read('b');
+  expect([isNear('a'), isNear('b'), touched]).toEqual([false, true, [tagOf(Buffer.from('a'))]]);
+});

@@ -1,0 +1,68 @@
+/** Clients with a near cache: tests for a cluster that stands already. */
+import { afterEach, expect, test } from 'vitest';
+import { bufferCodec, DcacheClient, type DcacheClientOptions } from '../../../src/index.js';
+import type { Mode } from '../../../src/base/ids.js';
+import type { ProcessCluster } from '../../support/process-cluster.js';
+
+export function testNearCache(cluster: () => ProcessCluster, mode: Mode): void {
+  const open: { close(): Promise<void> }[] = [];
+  afterEach(() => Promise.all(open.splice(0).map((client) => client.close())));
+
+  function connect<V = string>(options: DcacheClientOptions<V> = {}): DcacheClient<V> {
+    const client = new DcacheClient({ endpoints: cluster().endpoints, ...options });
+    open.push(client);
+    return client;
+  }
+
+  /** What `read` gives when it needs no request; in raft mode, where it always does, at once. */
+  async function near<V, Answer>(client: DcacheClient<V>, read: () => Promise<Answer>): Promise<Answer> {
+    const { answer } = await cluster().until('it is read near', async () => {
+      await read();
+      const before = client.nearStatistics()?.hits;
+      const found = { answer: await read() };
+      return (client.nearStatistics()?.hits !== before) === (mode === 'ecc') && found;
+    });
+    return answer;
+  }
+
+  test('whatever another client has done to a key is seen as soon as it is answered', async () => {
+    const [reader, writer] = [connect({ nearCache: '1mb' }), connect()];
+    const changes = [
+      [() => writer.set('näh', 'größer'), 'größer'],
+      [() => writer.transaction().append('näh', '!').execute(), 'größer!'],
+      [() => writer.expireAt('näh', 1), undefined],
+      [() => writer.increment('näh'), '1'],
+      [() => writer.flush(), undefined],
+    ] as const;
+    for (const [change, value] of changes) {
+      await change();
+      expect(await reader.get('näh')).toBe(value);
+      expect(await near(reader, () => reader.mget(['näh', Buffer.from('näh')]))).toEqual([value, value]);
+    }
+  });
+
+  test("values are the reader's own, and calls are refused as without it", async () => {
+    const client = connect({ nearCache: 100_000, codec: bufferCodec });
+    const { version } = await client.set('own', Buffer.from('a'));
+    (await near(client, () => client.getOrSet('own', () => Buffer.from('made')))).fill(0);
+    expect(await near(client, () => client.getWithVersion('own'))).toEqual({ value: Buffer.from('a'), version });
+    await expect(client.get('own', { timeoutMs: -1 })).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' });
+    await expect(client.get('own', { signal: AbortSignal.abort() })).rejects.toMatchObject({ outcome: 'not-done' });
+    await client.set('own', Buffer.alloc(200_000));
+    expect(await client.get('own')).toHaveLength(200_000);
+    await client.close();
+    await expect(client.get('own')).rejects.toMatchObject({ code: 'SHUTTING_DOWN' });
+    expect(() => connect({ nearCache: 'much' })).toThrow('a size like');
+  });
+
+  test('a loop of reads gives the event loop its turns', async () => {
+    const client = connect({ nearCache: '1mb' });
+    await near(client, () => client.get('hot'));
+    const turn = { hasCome: false };
+    setImmediate(() => (turn.hasCome = true));
+    let reads = 0;
+    for (; !turn.hasCome; reads++) await client.get('hot');
+    // More than any machine does in a millisecond, fewer than in the time of a promise.
+    expect(reads).toBeLessThan(100_000);
+  });
+}

@@ -1,0 +1,138 @@
+/**
+ * Programs with a near cache, whose reads are part of the history (I30). Their clocks are at either end of the drift, they are stopped for a while
+ * and read before they look at their links, and links hang, and break at one end before the other.
+ */
+import { fromLatin1, toLatin1 } from '../../../src/base/bytes.js';
+import { NULL_METRICS } from '../../../src/base/metrics.js';
+import type { Prng } from '../../../src/base/prng.js';
+import { Copies } from '../../../src/client/near/copies.js';
+import { Holding } from '../../../src/client/near/holding.js';
+import { PROMISE_MS } from '../../../src/service/near/messages.js';
+import { NearSession } from '../../../src/service/near/near-session.js';
+import { leaderOfKey } from '../../../src/service/topology.js';
+import type { Life } from '../life.js';
+import type { World } from '../world.js';
+
+/** Of those that clients write to. */
+const MOST_KEYS = 12;
+const MAX_THINK_MS = 20;
+const MAX_DELAY_MS = 4;
+
+export class NearReader {
+  private readonly world: World;
+  private readonly host: string;
+  private readonly prng: Prng;
+  private readonly copies: Copies;
+  private readonly clockRate: number;
+  private readonly links = new Map<Life, { readonly holding: Holding; readonly cut: () => void }>();
+  private renewedAtMs = 0;
+  /** It hears and says nothing until then, and goes on reading. */
+  private deafUntilMs = 0;
+  private isStopped = false;
+
+  constructor(world: World, number: number, prng: Prng) {
+    this.world = world;
+    this.host = `near${number}`;
+    this.prng = prng;
+    this.copies = new Copies(prng.pick([1_000, 6_000, 1_000_000]));
+    this.clockRate = 1 + (prng.pick([-1, -1, 1]) * world.parameters.faults.driftPercent) / 100;
+  }
+
+  start(): void {
+    this.world.time.after(this.prng.between(1, MAX_THINK_MS), () => {
+      if (this.isStopped) return;
+      this.work();
+      this.start();
+    });
+  }
+
+  stop(): void {
+    this.isStopped = true;
+  }
+
+  private readonly nowMs = (): number => this.world.time.nowMs * this.clockRate;
+
+  private work(): void {
+    const { prng, world, links } = this;
+    const { keys, keyNames } = world.parameters.workload;
+    const names = Array.from({ length: Math.min(keys, MOST_KEYS) }, (_, i) => keyNames[i] ?? `k${i}`);
+    const missing = names.filter((name) => !this.readNear(name));
+    if (missing.length > 0) this.fetch(prng.pick(missing));
+    if (this.nowMs() - this.renewedAtMs > PROMISE_MS / 3) {
+      this.renewedAtMs = this.nowMs();
+      for (const { holding } of links.values()) holding.renew(0);
+    }
+    if (prng.chance(1, 150)) this.deafUntilMs = world.time.nowMs + prng.between(1, 2 * PROMISE_MS);
+    if (links.size > 0 && prng.chance(1, 100)) prng.pick([...links.values()]).cut();
+  }
+
+  private readNear(key: string): boolean {
+    const { history, time, trace, reach } = this.world;
+    const copy = this.copies.find(key, this.nowMs());
+    if (copy === undefined) return false;
+    const { text: value, version } = copy;
+    trace.record(time.nowMs, this.host, 'reads near', key, version);
+    const call = history.invoke(this.host, { key, input: { type: 'get' } }, time.nowMs);
+    call.done({ type: 'get', value, version }, time.nowMs);
+    reach.count('reads answered near');
+    return true;
+  }
+
+  private fetch(key: string): void {
+    const { nodes, history, time } = this.world;
+    const bytes = fromLatin1(key);
+    const topology = this.prng.pick(nodes).life?.topology.current;
+    const address = topology && leaderOfKey(topology, bytes);
+    const life = nodes.find(({ clientAddress }) => clientAddress === address)?.life;
+    if (life?.alive !== true) return;
+    const call = history.invoke(this.host, { key, input: { type: 'get' } }, time.nowMs);
+    (this.links.get(life)?.holding ?? this.linkTo(life)).read(key, bytes, (found) => {
+      if (found === undefined) call.notDone(time.nowMs);
+      else call.done({ type: 'get', value: found.value && toLatin1(found.value), version: found.version }, time.nowMs);
+    });
+  }
+
+  private linkTo(life: Life): Holding {
+    const { prng, world } = this;
+    const { time } = world;
+    const { plane, dataThread: thread } = life;
+    let isCut = false;
+    const newWay = (): ((task: () => void) => void) => {
+      let lastMs = 0;
+      return (task) => {
+        lastMs = Math.max(lastMs, this.deafUntilMs, time.nowMs + prng.between(1, MAX_DELAY_MS));
+        time.at(lastMs, () => {
+          if (!isCut) task();
+        });
+      };
+    };
+    const [there, back] = [newWay(), newWay()];
+    const holding = new Holding(
+      this.copies,
+      (message) => there(() => thread.post(() => session.onMessage(message))),
+      this.nowMs,
+    );
+    const session: NearSession = new NearSession({
+      read: (key) => plane.readAtOnce?.({ type: 'get', key }),
+      holdable: (key) => plane.holdable?.(key),
+      send: (message) => {
+        if (message.type === 'recall') world.reach.count('copies recalled');
+        back(() => holding.onMessage(message));
+      },
+      scheduler: thread,
+      metrics: NULL_METRICS,
+    });
+    const cut = (): void => {
+      if (isCut) return;
+      isCut = true;
+      thread.after(prng.between(1, MAX_THINK_MS), () => session.onClosed());
+      time.after(prng.between(1, 2 * PROMISE_MS), () => {
+        holding.close();
+        this.links.delete(life);
+      });
+    };
+    thread.whenEnded(cut);
+    this.links.set(life, { holding, cut });
+    return holding;
+  }
+}

@@ -1,0 +1,69 @@
+/** Bugs to plant in the near cache, as those of mutations.mjs. They are hunted in runs of ecc mode that all have near readers. */
+
+/** @type {readonly import('./mutations.mjs').Mutation[]} */
+export const NEAR_MUTATIONS = [
+  {
+    name: 'promise-from-its-arrival',
+    world: 'near',
+    breaks: 'I30 b: a promise counts from when it was asked for',
+    file: 'src/client/near/holding.ts',
+    find: 'lease.untilMs, atMs + forMs)',
+    put: 'lease.untilMs, this.nowMs() + forMs)',
+  },
+  {
+    name: 'promise-beyond-the-lease',
+    world: 'near',
+    breaks: 'I30 b: a promise ends before the lease of its group',
+    file: 'src/actors/ecc/local-group.ts',
+    find: 'lease.leftMsFor(id)',
+    put: '1_000',
+  },
+  {
+    name: 'let-go-while-held',
+    world: 'near',
+    breaks: 'I30 e: a node says that it has let go when no promise is in force',
+    file: 'src/actors/ecc/local-group.ts',
+    find: 'return isHeld ?',
+    put: 'return false ?',
+  },
+  {
+    name: 'holder-forgotten-with-his-link',
+    world: 'near',
+    breaks: 'I30 c: a holder whose link breaks is waited for',
+    file: 'src/service/near/near-session.ts',
+    find: 'after(2 * PROMISE_MS,',
+    put: 'after(0,',
+  },
+  {
+    name: 'recall-without-room-for-drift',
+    world: 'near',
+    breaks: 'I30 c: the primary waits with room for drift',
+    file: 'src/actors/ecc/near-holds.ts',
+    find: 'forMs * rules.drift',
+    put: 'forMs',
+  },
+  {
+    name: 'read-while-recalled',
+    world: 'near',
+    breaks: 'I30 c: no read shows a change before its recall is over',
+    file: 'src/actors/ecc/partition-service.ts',
+    find: 'if (this.parts.holds?.recalls.concern(tag) === true) return undefined;',
+    put: '',
+  },
+  {
+    name: 'end-without-recall',
+    world: 'near',
+    breaks: 'I30 c: what ends a key recalls it too',
+    file: 'src/store/watch/key-news.ts',
+    find: 'this.onChanged(key);\n    if (reason',
+    put: 'this.watch.onChanged(key);\n    if (reason',
+  },
+  {
+    name: 'lapsed-holder-not-told',
+    world: 'near',
+    breaks: 'I30 c: who may renew is told of every recall',
+    file: 'src/service/near/near-session.ts',
+    find: "send({ type: 'recall', partition, tag });",
+    put: "if (recall === undefined) return undefined; send({ type: 'recall', partition, tag });",
+  },
+];
