@@ -106,6 +106,9 @@ export const LIMITS = {
   /** Pairs of a key and a near cache that holds it, at one node; and near caches that a write to one key may have to wait for. */
   maxHeldPairs: 500_000,
   maxHoldersOfKey: 256,
+  /** Keys that the Redis clients of one node are told of when they change, and prefixes of one client. */
+  maxTrackedKeys: 100_000,
+  maxTrackedPrefixes: 256,
   /** Users of a cluster. All of them are part of every snapshot's description, and go to the main thread whenever one changes. */
   maxUsers: 1_000,
   maxUserPasswords: 8,

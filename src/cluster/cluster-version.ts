@@ -29,7 +29,7 @@ export const CLUSTER_VERSIONS = [
     version: 5,
     release: '0.3.0',
     switchesOn:
-      'databases 1 to 15 of Redis clients; sets, sorted sets, lists and streams; collections of any size, which end and are renamed by their heads; scripts in batches, and in turns; lines of clients that wait; which events of keys are published; channels of users; plain links between control threads; lives that go on from a disk',
+      'databases 1 to 15 of Redis clients; sets, sorted sets, lists and streams; collections of any size, which end and are renamed by their heads; scripts in batches, and in turns; lines of clients that wait, and keys that they track; which events of keys are published; channels of users; plain links between control threads; lives that go on from a disk',
   },
 ] as const satisfies readonly ClusterVersion[];
 

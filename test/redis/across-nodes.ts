@@ -1,4 +1,6 @@
 /** What clients hear of keys that others write at other nodes: tests for a cluster that stands already (replies.test.ts). */
+import { createClient as createClient5 } from 'redis5';
+import { createClient as createClient6 } from 'redis6';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { DcacheClient } from '../../src/client/client.js';
 import type { ProcessCluster } from '../support/process-cluster.js';
@@ -9,7 +11,7 @@ import type { Line } from './scripts/script.js';
 const SETTING = 'notify-keyspace-events';
 
 /** The strings of a reply. */
-export const wordsOf = (reply: string): string[] => reply.split('\r\n').filter((line) => /^[^*$>]/.test(line));
+const wordsOf = (reply: string): string[] => reply.split('\r\n').filter((line) => /^[^*$>]/.test(line));
 
 export function testAcrossNodes(cluster: () => ProcessCluster): void {
   const open: RedisSocket[] = [];
@@ -35,6 +37,8 @@ export function testAcrossNodes(cluster: () => ProcessCluster): void {
   beforeEach(async () => {
     writer = await connect('n1');
     await writer.ask('FLUSHALL');
+    // In raft mode a read waits until its node has applied that.
+    for (const id of cluster().founders) await (await connect(id)).ask('GET', 'none');
   });
 
   afterEach(async () => {
@@ -87,5 +91,38 @@ export function testAcrossNodes(cluster: () => ProcessCluster): void {
     }
     await writer.ask('EVAL', "redis.call('RPUSH', 'jo' .. 'bs', 'a', 'b', 'c')", '0');
     expect((await Promise.all(taken)).map((reply) => wordsOf(reply)[1]).sort()).toEqual(['a', 'b', 'c']);
+  });
+
+  test.each([
+    ['node-redis 5', createClient5],
+    ['node-redis 6', createClient6 as unknown as typeof createClient5],
+  ])('%s keeps what it reads at any node, until it changes', async (_, createClient) => {
+    for (const id of cluster().founders) {
+      const { redis } = cluster().planOf(id);
+      const client = await createClient({ url: `redis://${redis}`, RESP: 3, clientSideCache: {} }).connect();
+      try {
+        const read = async (): Promise<string> => `${await client.get('text')} ${await client.hGet('hash', 'f')}`;
+        await read();
+        await read();
+        expect(client.clientSideCache?.stats().hitCount).toBe(2);
+        await writer.ask('SET', 'text', id);
+        await writer.ask('HSET', 'hash', 'f', id);
+        await cluster().until('it has dropped both', async () => (await read()) === `${id} ${id}`);
+      } finally {
+        client.destroy();
+      }
+    }
+  });
+
+  test('who tracks a prefix hears of its keys, whichever node leads them, and of a flush', async () => {
+    const tracker = await connect('n2', 'redisCluster');
+    await tracker.ask('HELLO', '3');
+    expect(await tracker.ask('CLIENT', 'TRACKING', 'ON', 'BCAST', 'PREFIX', 'user:')).toBe('+OK\r\n');
+    for (let i = 0; i < 12; i++) {
+      await writer.ask('MSET', `other:${i}`, '', `user:${i}`, '');
+      expect(wordsOf(await tracker.reply())).toEqual(['invalidate', `user:${i}`]);
+    }
+    await writer.ask('FLUSHALL');
+    expect(wordsOf(await tracker.reply())).toEqual(['invalidate', '_']);
   });
 }

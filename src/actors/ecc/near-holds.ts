@@ -97,9 +97,10 @@ export class NearHolds implements KeptCopies {
   }
 
   /** Those whose time is over are told as well: a renewal would make their copies good again. */
-  onChanged(key: Uint8Array | undefined): void {
-    if (this.holds.size === 0) return;
+  onChanged(key: Uint8Array | undefined, others = NO_RECALLS): void {
+    if (this.holds.size === 0 && others.length === 0) return;
     const tag = key === undefined ? ALL_KEYS : this.parts.tagOf(key);
+    for (const recall of others) this.recalls.add(tag, recall);
     const holds = tag === ALL_KEYS ? this.holds.values() : this.byTag.get(tag);
     if (holds !== undefined) for (const hold of [...holds]) this.recallFrom(hold, tag);
   }

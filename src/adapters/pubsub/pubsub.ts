@@ -1,6 +1,7 @@
 /**
  * Publish and subscribe over all nodes: a message goes to whoever listens at this node, and to every other node, which hands it to those who listen there.
- * Nothing is kept. The same links carry the turns of clients that wait for keys (service/waiting).
+ * Nothing is kept. The same links carry the turns of clients that wait for keys (service/waiting), and changes of
+ * keys that clients cache (service/tracking).
  *
  * The rule: when somebody is told that he listens, every node that is up has a link to his. So whatever is published from then on reaches him, and messages
  * of one publisher come in order, once or not at all. Links are made with the first message, or with the first who listens; a cluster that has neither pays
@@ -12,6 +13,8 @@ import { DcacheError } from '../../base/errors.js';
 import type { Logger } from '../../base/log.js';
 import type { Connected } from '../../service/activity/connected-clients.js';
 import type { TopologyNews } from '../../service/topology.js';
+import { Interest, type InterestChange } from '../../service/tracking/interest.js';
+import { TrackedKeys } from '../../service/tracking/tracked-keys.js';
 import { type LineKeeper, Lines } from '../../service/waiting/lines.js';
 import { Waits } from '../../service/waiting/waits.js';
 import type { KeyWatch } from '../../store/watch/key-watch.js';
@@ -57,6 +60,7 @@ export class PubSub {
   readonly waits: Waits;
   /** Those of all nodes that wait for keys which are led here. */
   private readonly lines: Lines;
+  readonly tracked: TrackedKeys;
   readonly notifications: Notifications;
   /** The other nodes; undefined when they may have changed. */
   private addresses: readonly string[] | undefined;
@@ -68,6 +72,13 @@ export class PubSub {
     topology.listen(() => (this.addresses = undefined));
     this.notifications = new Notifications(watch, (channel, data) => void this.publish(false, channel, data));
     this.lines = new Lines(watch, eventLoopScheduler);
+    const interest = new Interest(watch, eventLoopScheduler, (keys) => Promise.resolve(this.tracked.onChanged(keys)));
+    const tell = async (address: string, change: InterestChange): Promise<boolean> => {
+      if (address !== ownAddress) return address !== '' && (await this.linkTo(address)?.ask(change)) !== undefined;
+      interest.change(change);
+      return true;
+    };
+    this.tracked = new TrackedKeys({ topology, ownAddress, tell, scheduler: eventLoopScheduler });
     const own = this.lines.open();
     this.waits = new Waits({
       topology,
@@ -137,11 +148,16 @@ export class PubSub {
     // It is up: whatever was thought of it.
     this.lost.delete(from);
     const keeper = this.lines.open();
+    const interest = new Interest(this.parts.watch, eventLoopScheduler, async (names) => {
+      // By the end of its own link that node knows that it has missed something.
+      if ((await this.linkTo(from)?.ask({ type: 'changed', names })) === undefined) connection.close();
+    });
     return new AnsweringEnd({
       connection,
-      answer: (question) => this.answer(question, keeper),
+      answer: (question) => this.answer(question, keeper, interest),
       onClosed: (fault) => {
         keeper.close();
+        interest.close();
         if (this.heardBy.get(from) === connection) this.heardBy.delete(from);
         if (fault !== undefined) this.parts.logger.warn({ peer: from, cause: fault.message }, 'a link was given up');
         if (!this.here.isEmpty) this.checkLater();
@@ -155,7 +171,7 @@ export class PubSub {
     for (const link of [...this.links.values(), ...this.heardBy.values()]) link.close();
   }
 
-  private answer(question: Question, keeper: LineKeeper): Answer | Promise<Answer> {
+  private answer(question: Question, keeper: LineKeeper, interest: Interest): Answer | Promise<Answer> {
     switch (question.type) {
       case 'publish': {
         const { isSharded, channel, data } = question;
@@ -171,6 +187,14 @@ export class PubSub {
         return keeper.untilTurn(question.ticket).then((isTurn) => ({ numbers: [Number(isTurn)], names: [] }));
       case 'leave':
         keeper.leave(question.number);
+        return NOTHING;
+      case 'track':
+      case 'untrack':
+      case 'prefixes':
+        interest.change(question);
+        return NOTHING;
+      case 'changed':
+        this.tracked.onChanged(question.names);
         return NOTHING;
       case 'notify':
         return this.proposeSetting(question.letters).then(() => NOTHING);
@@ -221,6 +245,7 @@ export class PubSub {
         if (this.links.get(address) === link) this.links.delete(address);
         if (link.hasStood) this.lost.delete(address);
         else this.lost.set(address, performance.now() + PAUSE_MS);
+        if (link.hasStood) this.tracked.onLinkLost(address);
       },
     });
     this.links.set(address, link);

@@ -2,6 +2,7 @@
 import { ByteReader, MalformedBytes } from '../../base/byte-reader.js';
 import { ByteWriter } from '../../base/byte-writer.js';
 import { DcacheError, isErrorCode } from '../../base/errors.js';
+import type { InterestChange } from '../../service/tracking/interest.js';
 import type { Ticket } from '../../service/waiting/lines.js';
 import { FRAME_HEADER_BYTES, type FrameType, LinkFault, PAYLOAD_UNIT_BYTES, sealFrame } from '../data-link/frame.js';
 import { Message, type Subject } from './channels.js';
@@ -26,6 +27,10 @@ export type Question =
   | { readonly type: 'leave'; readonly number: number }
   /** `notify`: has the Raft leader change which events of keys are published. `notifies`: answered when that node goes by it. */
   | { readonly type: 'notify' | 'notifies'; readonly letters: string }
+  /** Of which keys that node is to be told, for as long as this link stands. */
+  | InterestChange
+  /** Those have changed, or without any, all. Answered when the clients there are told. */
+  | { readonly type: 'changed'; readonly names: readonly Uint8Array[] }
   /** Of a client: tells him from now on what is published there, under the number of this question. */
   | { readonly type: 'listen'; readonly subject: Subject; readonly name: Uint8Array }
   /** Ends what the question of that number has begun. */
@@ -50,6 +55,10 @@ const TYPES = [
   'leave',
   'notify',
   'notifies',
+  'track',
+  'untrack',
+  'prefixes',
+  'changed',
 ] as const;
 const SUBJECTS = ['channel', 'pattern', 'shard'] as const;
 const HEADER_ROOM = new Uint8Array(FRAME_HEADER_BYTES);
@@ -139,6 +148,11 @@ function writeQuestion(writer: ByteWriter, question: Question): ByteWriter {
     case 'notify':
     case 'notifies':
       return writer.lengthAndBytes(Buffer.from(question.letters));
+    case 'track':
+    case 'untrack':
+    case 'prefixes':
+    case 'changed':
+      return writeNames(writer, question.names);
     case 'listen':
       return writer.uint8(SUBJECTS.indexOf(question.subject)).lengthAndBytes(question.name);
     case 'unlisten':
@@ -170,6 +184,11 @@ function readQuestion(reader: ByteReader): Question {
     case 'notify':
     case 'notifies':
       return { type, letters: textIn(reader) };
+    case 'track':
+    case 'untrack':
+    case 'prefixes':
+    case 'changed':
+      return { type, names: readNames(reader) };
     case 'listen':
       return { type, subject: readSubject(reader), name: reader.lengthAndBytes() };
     case 'unlisten':

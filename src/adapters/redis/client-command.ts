@@ -2,6 +2,7 @@
 import { arg, type Command, CommandError, integer, NO_KEYS, syntaxError, word } from './command.js';
 import type { RedisClient } from './redis-client.js';
 import { errorReply, OK, type Reply } from './replies.js';
+import { beginTracking, caching, redirectOf, trackingInfo } from './tracking/tracking-commands.js';
 
 /** Names stand in lists with spaces between the fields. */
 export function clientName(bytes: Buffer): string {
@@ -18,7 +19,7 @@ function describe(client: RedisClient): string {
   const queued = client.transaction?.queued.length ?? -1;
   const flags =
     `${client.isListening ? 'P' : ''}${client.wait === undefined ? '' : 'b'}${queued < 0 ? '' : 'x'}` || 'N';
-  return `id=${id} addr=${address} laddr=${localAddress} fd=-1 name=${name} age=${age} idle=${idle} flags=${flags} db=${database} sub=${client.listensTo('channel')} psub=${client.listensTo('pattern')} ssub=${client.listensTo('shard')} multi=${queued} cmd=${lastCommand} user=${client.userName} redir=-1 resp=${protocol} lib-name=${library} lib-ver=${libraryVersion}\n`;
+  return `id=${id} addr=${address} laddr=${localAddress} fd=-1 name=${name} age=${age} idle=${idle} flags=${flags} db=${database} sub=${client.listensTo('channel')} psub=${client.listensTo('pattern')} ssub=${client.listensTo('shard')} multi=${queued} cmd=${lastCommand} user=${client.userName} redir=${redirectOf(client)} resp=${protocol} lib-name=${library} lib-ver=${libraryVersion}\n`;
 }
 
 function setInfo(client: RedisClient, args: readonly Buffer[]): Reply {
@@ -116,10 +117,12 @@ const ARITY: ReadonlyMap<string, number> = new Map([
   ['getredir', 1],
   ['trackinginfo', 1],
   ['tracking', -2],
+  ['caching', 2],
+  ['reply', 2],
   ['unblock', -2],
 ]);
 
-function run(client: RedisClient, args: readonly Buffer[]): Reply {
+function run(client: RedisClient, args: readonly Buffer[]): Reply | Promise<Reply> {
   const subcommand = word(args, 0);
   const arity = ARITY.get(subcommand) ?? args.length;
   if (arity > 0 ? args.length !== arity : args.length < -arity) {
@@ -146,19 +149,20 @@ function run(client: RedisClient, args: readonly Buffer[]): Reply {
       isOn(args, 1);
       return OK;
     case 'getredir':
-      return -1;
+      return redirectOf(client);
     case 'tracking':
-      if (isOn(args, 1)) throw new CommandError('ERR nobody is told what becomes of the keys that he has read');
+      if (isOn(args, 1)) return beginTracking(client, args.slice(2));
+      client.stopTracking();
       return OK;
-    case 'trackinginfo': {
-      const flags: Reply = { type: 'set', items: ['off'] };
-      const entries: (readonly [Reply, Reply])[] = [
-        ['flags', flags],
-        ['redirect', -1],
-        ['prefixes', []],
-      ];
-      return { type: 'map', entries };
-    }
+    case 'caching':
+      return caching(client, args.slice(1));
+    case 'trackinginfo':
+      return trackingInfo(client);
+    case 'reply':
+      // This one is the first.
+      client.silentCommands =
+        word(args, 1) === 'skip' ? Math.max(2, client.silentCommands) : isOn(args, 1) ? 0 : Infinity;
+      return OK;
     case 'unblock':
       return unblock(client, args.slice(1));
     default:
@@ -170,7 +174,8 @@ export const CLIENT_COMMAND: Command = {
   ...{ name: 'client', arity: -2, flags: ['fast', 'loading', 'stale'], since: '2.4.0' },
   ...{ keys: NO_KEYS, group: 'connection' },
   usage:
-    'SETNAME name | GETNAME | SETINFO (LIB-NAME name | LIB-VER version) | ID | INFO | LIST [TYPE type | ID id [id ...]] | KILL (address | filter value [filter value ...]) | NO-EVICT (ON | OFF) | TRACKING OFF | TRACKINGINFO | GETREDIR | UNBLOCK id [TIMEOUT | ERROR]',
+    'SETNAME name | GETNAME | SETINFO (LIB-NAME name | LIB-VER version) | ID | INFO | LIST [TYPE type | ID id [id ...]] | KILL (address | filter value [filter value ...]) | NO-EVICT (ON | OFF) | REPLY (ON | OFF | SKIP) | TRACKING (ON | OFF) [REDIRECT id] [BCAST | OPTIN | OPTOUT] [PREFIX prefix ...] [NOLOOP] | CACHING (YES | NO) | TRACKINGINFO | GETREDIR | UNBLOCK id [TIMEOUT | ERROR]',
   summary: 'Tells of the connections to this node, names this one, and ends others',
+  goesAlone: true,
   run,
 };

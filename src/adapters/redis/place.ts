@@ -28,6 +28,10 @@ export class Place extends InOrder {
   reply: Reply | undefined;
   /** Of a command that asks the store one thing. */
   plan: Plan | undefined;
+  /** The client wants no reply. */
+  isSilent = false;
+  /** Is called when the reply has been written. */
+  onSent: ((reply: Reply) => void) | undefined;
   /** Nothing may overtake it. */
   goesAlone = false;
   readonly batch: Batch;

@@ -7,6 +7,7 @@ import { DEFAULT_USER } from '../../cluster/users.js';
 import type { Visitor } from '../../service/access.js';
 import type { NumberedPage } from '../../service/numbered-scan.js';
 import { OrderedRequests } from '../../service/ordered-requests.js';
+import type { Tracker } from '../../service/tracking/tracked-keys.js';
 import type { Wait } from '../../service/waiting/waits.js';
 import { keyIn, nameOf } from '../../store/databases.js';
 import type { SeenKey } from '../../store/requests.js';
@@ -108,6 +109,12 @@ export class RedisClient {
   private subscriptions: Subscriptions | undefined;
   /** Sends it what it has not asked for. The connection's. */
   push: (bytes: Uint8Array) => void = () => undefined;
+  /** The same, ahead of the replies that are not sent yet. */
+  pushAtOnce: (bytes: Uint8Array) => void = () => undefined;
+  /** While CLIENT TRACKING is on (tracking/). */
+  tracking: Tracker | undefined;
+  /** So many of the next commands are not answered, as CLIENT REPLY has asked. */
+  silentCommands = 0;
   /** Ends the connection when what it has asked for is answered. */
   hangUp: () => void = () => undefined;
   /** While a command waits until a key has something. */
@@ -205,7 +212,14 @@ export class RedisClient {
     this.name = '';
     this.transaction = undefined;
     this.watched = [];
+    this.silentCommands = 0;
+    this.stopTracking();
     this.subscriptions?.removeAll();
+  }
+
+  stopTracking(): void {
+    if (this.tracking !== undefined) this.node.pubSub.tracked.remove(this.tracking);
+    this.tracking = undefined;
   }
 }
 

@@ -10,13 +10,12 @@ import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import { errorFields, type Logger } from '../../base/log.js';
 import { readSocket, type SocketReader } from '../socket-reads.js';
-import { whyAbsent } from './absent-commands.js';
-import { type Command, CommandError, roleOf } from './command.js';
-import { COMMANDS } from './command-table.js';
+import { type Command, CommandError } from './command.js';
 import { databaseBehind } from './database-number.js';
+import { findCommand } from './find-command.js';
 import type { Holder, InputMemory } from './input-memory.js';
 import { inDatabase, keysAmong } from './keys-among.js';
-import { failureReply, failureText } from './outcomes.js';
+import { failureReply } from './outcomes.js';
 import { type Batch, Place } from './place.js';
 import { carryOut } from './planned-command.js';
 import { HUNG_UP, type RedisClient, type Transaction } from './redis-client.js';
@@ -32,8 +31,8 @@ import {
   replyBytes,
   writeReply,
 } from './replies.js';
-import { redirection } from './redirection.js';
 import { ProtocolError, RequestParser, type RedisRequest } from './request-parser.js';
+import { trackingOf } from './tracking/tracking-commands.js';
 
 /** What the connections of a node share. */
 export interface SharedByConnections {
@@ -104,6 +103,10 @@ export class RedisConnection implements Holder, SocketReader {
     this.socket = socket;
     this.shared = shared;
     client.push = (bytes) => this.push(bytes);
+    client.pushAtOnce = (bytes) => {
+      this.pushed.push(bytes);
+      this.sendPushed();
+    };
     client.hangUp = () => this.shutDown();
     client.onWait = (waits) => this.onWait(waits);
     client.cutOff = () => this.cutOff();
@@ -183,9 +186,17 @@ export class RedisConnection implements Holder, SocketReader {
       }
       const request = this.nextRequest();
       if (request === undefined) break;
+      const at = this.places.length;
       this.begin(request);
+      if (this.client.silentCommands > 0) this.silence(this.places[at]);
     }
     return true;
+  }
+
+  /** That somebody listens, or does no more, is told all the same. */
+  private silence(place: Place | undefined): void {
+    this.client.silentCommands--;
+    if (place !== undefined) place.isSilent = place.command?.name.endsWith('subscribe') !== true;
   }
 
   /** At the end of a turn: what is sent may make room for what comes next. */
@@ -207,8 +218,12 @@ export class RedisConnection implements Holder, SocketReader {
     if (socket.destroyed || !socket.writable) return done.forEach(({ reply }) => releaseRedisReply(reply ?? null));
     if (socket.writableLength === 0) this.pushedBehindBytes = 0;
     const { output } = this.shared;
-    for (const { reply, protocol } of done) writeReply(output, reply ?? null, protocol);
+    for (const { reply = null, protocol, isSilent } of done) {
+      if (isSilent) releaseRedisReply(reply);
+      else writeReply(output, reply, protocol);
+    }
     this.usualReplyBytes = Math.max(output.flushTo(socket) / ready, this.usualReplyBytes * 0.9);
+    for (const { reply = null, onSent } of done) onSent?.(reply);
   }
 
   /** Behind the replies to what was asked before, unless that is a wait: it may last for ever. */
@@ -290,7 +305,7 @@ export class RedisConnection implements Holder, SocketReader {
 
   private begin(request: RedisRequest): void {
     const { args } = request;
-    const command = this.find(request);
+    const command = findCommand(this.client, request);
     if (command === undefined) return void (this.isEnding = true);
     if (command instanceof CommandError) return this.tell(this.refuse(command));
     const place = new Place(this, command, this.client.protocol, this.batch);
@@ -302,6 +317,7 @@ export class RedisConnection implements Holder, SocketReader {
     this.shared.underWay++;
     const { database } = this.client.transaction ?? this.client;
     const words = inDatabase(database, command, args.slice(1));
+    place.onSent = trackingOf(this.client)?.onCommand(command, words);
     const reply = this.runOrQueue(place, command, words);
     if (reply === undefined) return;
     if (reply instanceof Promise) {
@@ -354,42 +370,6 @@ export class RedisConnection implements Holder, SocketReader {
     place.reply = reply;
     this.readyBytes += replyBytes(reply);
     this.places.push(place);
-  }
-
-  /** Undefined: the connection has to end, as where Redis deletes a user. Clients say who they are with the next one. */
-  private find({ name, args, excessBytes }: RedisRequest): Command | CommandError | undefined {
-    const command = COMMANDS.get(name);
-    if (command === undefined) return new CommandError(unknownCommand(args));
-    this.client.lastCommand = name;
-    this.client.askedAtMs = performance.now();
-    if (excessBytes > 0) {
-      const limits = `at most ${LIMITS.maxRedisRequestBytes} are allowed, and ${LIMITS.maxValueBytes} for a value`;
-      return new CommandError(`ERR the request has ${excessBytes} bytes, ${limits}; nothing is done`);
-    }
-    const { arity } = command;
-    const fits = arity > 0 ? args.length === arity : args.length >= -arity;
-    const { owners } = this.client.node;
-    const role = roleOf(command);
-    if (role !== undefined) {
-      if (this.client.visitor.mustComeAgain) return undefined;
-      try {
-        this.client.visitor.may(role);
-      } catch (error) {
-        this.client.stats.onRejected(name);
-        return new CommandError(failureText(error));
-      }
-    }
-    // Programs that send nothing but transactions do not all look for the owner anew: theirs are passed on.
-    const mayMove = fits && this.client.transaction === undefined;
-    const elsewhere = mayMove && owners && redirection(owners, command, args.slice(1));
-    if (elsewhere) return new CommandError(elsewhere);
-    if (fits && this.client.isListening && this.client.protocol === 2 && !WHILE_LISTENING.has(name)) {
-      const allowed = '(P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET';
-      return new CommandError(`ERR Can't execute '${name}': only ${allowed} are allowed in this context`);
-    }
-    if (fits) return command;
-    this.client.stats.onRejected(name);
-    return new CommandError(`ERR wrong number of arguments for '${name}' command`);
   }
 
   private refuse(error: CommandError): Reply {
@@ -492,26 +472,15 @@ export class RedisConnection implements Holder, SocketReader {
     this.endWait();
     this.shared.memory.release(this);
     if (this.client.isListening) this.client.listening.removeAll();
+    this.client.stopTracking();
     this.flush();
     this.shared.onClosed(this);
   }
 }
 
-/** The older protocol cannot tell replies from messages. */
-const WHILE_LISTENING = new Set(
-  'subscribe unsubscribe psubscribe punsubscribe ssubscribe sunsubscribe ping quit reset'.split(' '),
-);
 const NOT_QUEUED = new Set(['multi', 'exec', 'discard', 'watch', 'quit', 'reset']);
 
 /** Its later keys would be overtaken by what comes behind it. */
 function mustGoAlone(command: Command, args: readonly Buffer[]): boolean {
   return command.goesAlone === true || args.length > LIMITS.maxRequestsPerRedisConnection;
-}
-
-function unknownCommand([name, ...args]: readonly Buffer[]): string {
-  const shown = (bytes: Buffer | undefined): string => `'${(bytes ?? '').toString().slice(0, 128)}'`;
-  const beginning = args.slice(0, 20).map((bytes) => `${shown(bytes)} `);
-  const problem = `ERR unknown command ${shown(name)}, with args beginning with: ${beginning.join('').slice(0, 256)}`;
-  const reason = whyAbsent(String(name));
-  return reason === undefined ? problem : `${problem}; ${reason}`;
 }

@@ -117,7 +117,7 @@ class Line implements KeyWatcher {
     return this.takes ? this.places.length : 0;
   }
 
-  onChanged(): void {
+  onChanged(): undefined {
     this.isDue = true;
     if (this.hold === undefined) this.scheduler.soon(() => this.maybeGiveTurn());
   }

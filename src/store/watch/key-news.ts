@@ -13,8 +13,8 @@ import { areOver, NO_RECALLS, type Recall } from './recalls.js';
 /** The copies that others have of the keys of a store, where answers wait for them: in ecc mode (recalls.ts). */
 export interface KeptCopies {
   readonly isEmpty: boolean;
-  /** @param key undefined: any */
-  onChanged(key: Uint8Array | undefined): void;
+  /** @param key undefined: any. @param others recalls that watchers of the key have begun */
+  onChanged(key: Uint8Array | undefined, others: readonly Recall[]): void;
   /** What has to be over before anything is told of those keys. */
   recallsOf(keys: readonly { readonly key: Uint8Array }[]): readonly Recall[];
 }
@@ -44,8 +44,8 @@ export class KeyNews {
 
   /** Any key may have changed. */
   onAllChanged(): void {
-    this.watch.onAllChanged();
-    this.copies?.onChanged(undefined);
+    const recalls = this.watch.onAllChanged();
+    this.copies?.onChanged(undefined, recalls);
   }
 
   /** The key has another value, or another end. Keys are borrowed for the call, here and below. */
@@ -93,8 +93,8 @@ export class KeyNews {
   }
 
   private onChanged(key: Uint8Array): void {
-    this.watch.onChanged(key);
-    this.copies?.onChanged(key);
+    const recalls = this.watch.onChanged(key);
+    this.copies?.onChanged(key, recalls);
   }
 
   private note(event: KeyEvent): void {

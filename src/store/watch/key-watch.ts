@@ -6,15 +6,17 @@
  */
 import { toLatin1 } from '../../base/bytes.js';
 import type { EventClass, KeyEvent } from '../requests.js';
+import { NO_RECALLS, type Recall } from './recalls.js';
 
 export interface KeyWatcher {
   /** How many clients wait there to take something out of the key. */
   readonly takers: number;
   /**
    * The key may have changed: a read that begins now sees how. Called in the middle of a change that may never be committed, so it only takes
-   * note.
+   * note. Returns what answers about the key should wait for, if anything.
+   * @param key borrowed; undefined: any
    */
-  onChanged(): void;
+  onChanged(key: Uint8Array | undefined): Recall | undefined;
 }
 
 export class KeyWatch {
@@ -22,14 +24,13 @@ export class KeyWatch {
   private readonly watchers = new Map<string, Set<KeyWatcher>>();
   /** How many of those keys have each hash: a write to any other key is spared making a string of it. */
   private readonly hashes = new Map<number, number>();
-  /** Hear of every key, and of all at once as undefined. */
-  readonly ofAllKeys = new Set<(key: Uint8Array | undefined) => void>();
+  private readonly ofAllKeys = new Set<KeyWatcher>();
   /** The letter of each class that is told. */
   private classes = '';
   private onEvent: (event: KeyEvent) => void = () => undefined;
 
   get isEmpty(): boolean {
-    return this.watchers.size === 0 && this.classes === '' && this.ofAllKeys.size === 0;
+    return this.watchers.size === 0 && this.ofAllKeys.size === 0 && this.classes === '';
   }
 
   get wantsEvents(): boolean {
@@ -64,22 +65,28 @@ export class KeyWatch {
     };
   }
 
+  watchAll(watcher: KeyWatcher): () => void {
+    this.ofAllKeys.add(watcher);
+    return () => void this.ofAllKeys.delete(watcher);
+  }
+
   takersOf(key: Uint8Array): number {
     let takers = 0;
     for (const watcher of this.watchersOf(key) ?? []) takers += watcher.takers;
     return takers;
   }
 
-  onChanged(key: Uint8Array): void {
-    if (this.ofAllKeys.size > 0) for (const hear of this.ofAllKeys) hear(key);
+  onChanged(key: Uint8Array): readonly Recall[] {
     const watchers = this.watchersOf(key);
-    if (watchers !== undefined) for (const watcher of watchers) watcher.onChanged();
+    if (watchers === undefined && this.ofAllKeys.size === 0) return NO_RECALLS;
+    return [...(watchers ?? []), ...this.ofAllKeys].flatMap((watcher) => watcher.onChanged(key) ?? []);
   }
 
   /** Any key may be another one than this node has seen: after a flush, a snapshot or a take-over. */
-  onAllChanged(): void {
-    for (const hear of this.ofAllKeys) hear(undefined);
-    for (const watchers of this.watchers.values()) for (const watcher of watchers) watcher.onChanged();
+  onAllChanged(): readonly Recall[] {
+    const all = new Set(this.ofAllKeys);
+    for (const watchers of this.watchers.values()) for (const watcher of watchers) all.add(watcher);
+    return [...all].flatMap((watcher) => watcher.onChanged(undefined) ?? []);
   }
 
   private watchersOf(key: Uint8Array): ReadonlySet<KeyWatcher> | undefined {

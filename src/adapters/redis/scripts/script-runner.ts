@@ -155,7 +155,7 @@ export class ScriptRunner implements ScriptEngine {
     const long = {
       isOvertaken: false,
       effects: () => (effects ??= { unchanged: draft.dependedOn, requests: draft.changes() }),
-      end: () => void watch?.ofAllKeys.delete(hear),
+      end: () => unwatch?.(),
       step(): ScriptAnswer | undefined {
         if (watch === undefined) return stopped('this node runs no long scripts');
         const answer = turns.next().value;
@@ -163,7 +163,7 @@ export class ScriptRunner implements ScriptEngine {
         return fitsAnEntry(long.effects()) ? answer : stopped('the script changes too many keys');
       },
     };
-    watch?.ofAllKeys.add(hear);
+    const unwatch = watch?.watchAll({ takers: 0, onChanged: (key) => void hear(key) });
     return long;
   }
 

@@ -1,0 +1,193 @@
+/**
+ * Which clients of this node cache which keys, and where this node has said that it wants to hear of them (interest.ts): in ecc mode at their
+ * primaries, in raft mode here, where every entry is applied.
+ *
+ * Invariant: of a key that a client has read, the node that leads it has known before the read, or the client is told to drop it. Whenever
+ * something may have been missed, since a link has broken or other nodes lead, all clients drop everything.
+ */
+import type { Scheduler } from '../../actors/runtime/scheduler.js';
+import { fromLatin1, toLatin1 } from '../../base/bytes.js';
+import { LIMITS } from '../../base/limits.js';
+import { nameOf } from '../../store/databases.js';
+import { leaderOfKey, type Topology, type TopologyNews } from '../topology.js';
+import type { InterestChange } from './interest.js';
+
+/** Keys are as the store has them, in Latin-1. */
+export interface Tracker {
+  /** Of names, of which it hears whether it has read them or not. */
+  readonly prefixes: readonly string[];
+  /** @param keys undefined: all */
+  onInvalid(keys: readonly string[] | undefined): void;
+}
+
+export interface TrackedKeysParts {
+  readonly topology: Pick<TopologyNews, 'current' | 'listen'>;
+  readonly ownAddress: string;
+  /** Resolves with whether that node goes by it. What is told to one node arrives in order. */
+  readonly tell: (address: string, change: InterestChange) => Promise<boolean>;
+  readonly scheduler: Scheduler;
+}
+
+interface Tracked {
+  readonly address: string;
+  readonly trackers: Set<Tracker>;
+  /** Undefined once that node has answered. */
+  known: Promise<void> | undefined;
+}
+
+/** Before prefixes are told again that a node has not taken. */
+const PAUSE_MS = 500;
+
+export class TrackedKeys {
+  private readonly parts: TrackedKeysParts;
+  /** With the keys of each. */
+  private readonly trackers = new Map<Tracker, Set<string>>();
+  /** Those that have prefixes. */
+  private readonly broad = new Set<Tracker>();
+  /** The oldest first. */
+  private readonly keys = new Map<string, Tracked>();
+  /** Nodes that have been told of prefixes. */
+  private told: readonly string[] = [];
+  private knownTopology: Topology | undefined;
+  private isRepeatDue = false;
+
+  constructor(parts: TrackedKeysParts) {
+    this.parts = parts;
+    parts.topology.listen(() => {
+      this.knownTopology = undefined;
+      this.beginAnew();
+    });
+  }
+
+  /** Also when its prefixes have changed. Resolves when it hears of them. */
+  async add(tracker: Tracker): Promise<void> {
+    if (!this.trackers.has(tracker)) this.trackers.set(tracker, new Set());
+    if (tracker.prefixes.length === 0) return;
+    this.broad.add(tracker);
+    await this.tellPrefixes();
+  }
+
+  remove(tracker: Tracker): void {
+    const own = [...(this.trackers.get(tracker) ?? [])];
+    this.untrack(own.filter((key) => this.keys.get(key)?.trackers.size === 1));
+    for (const key of own) this.keys.get(key)?.trackers.delete(tracker);
+    this.trackers.delete(tracker);
+    if (this.broad.delete(tracker)) void this.tellPrefixes();
+  }
+
+  /** Returns what the read has to wait for, if anything. It never rejects. */
+  track(tracker: Tracker, key: string): Promise<void> | undefined {
+    const tracked = this.keys.get(key) ?? this.begin(key);
+    tracked.trackers.add(tracker);
+    this.trackers.get(tracker)?.add(key);
+    return tracked.known;
+  }
+
+  /** As an Interest tells it. */
+  onChanged(changed: readonly Uint8Array[]): void {
+    if (changed.length === 0) return this.dropAll();
+    const keys = changed.map(toLatin1);
+    this.invalidate(keys);
+    const names = this.broad.size === 0 ? [] : changed.map((key) => toLatin1(nameOf(key)));
+    for (const tracker of this.broad) {
+      for (const prefix of tracker.prefixes) tracker.onInvalid(keys.filter((_, i) => names[i]?.startsWith(prefix)));
+    }
+  }
+
+  /** That node has forgotten what it was told. */
+  onLinkLost(address: string): void {
+    if (this.leaders.includes(address)) this.beginAnew();
+  }
+
+  private get topology(): Topology {
+    return (this.knownTopology ??= this.parts.topology.current);
+  }
+
+  private get leaders(): readonly string[] {
+    const { mode, primaries } = this.topology;
+    return mode === 'raft' ? [this.parts.ownAddress] : [...new Set(primaries)];
+  }
+
+  private begin(key: string): Tracked {
+    if (this.keys.size >= LIMITS.maxTrackedKeys) this.dropOldest();
+    const bytes = fromLatin1(key);
+    const address = this.topology.mode === 'raft' ? this.parts.ownAddress : leaderOfKey(this.topology, bytes);
+    const known = this.parts.tell(address, { type: 'track', names: [bytes] }).then((isKnown) => {
+      tracked.known = undefined;
+      if (!isKnown) this.invalidate([key]);
+    });
+    const tracked: Tracked = { address, trackers: new Set(), known };
+    this.keys.set(key, tracked);
+    return tracked;
+  }
+
+  /** Many at a time: to find the first key of a map takes as long as many were deleted before it. */
+  private dropOldest(): void {
+    const oldest: string[] = [];
+    for (const key of this.keys.keys()) if (oldest.push(key) >= LIMITS.maxTrackedKeys / 100) break;
+    for (const [tracker, keys] of this.untrack(oldest)) tracker.onInvalid(keys);
+  }
+
+  private invalidate(changed: readonly string[]): void {
+    for (const [tracker, keys] of this.take(changed)) tracker.onInvalid(keys);
+  }
+
+  /** As `take`, of keys that their leaders still watch. */
+  private untrack(keys: readonly string[]): ReadonlyMap<Tracker, string[]> {
+    const byAddress = new Map<string, Uint8Array[]>();
+    for (const key of keys) addTo(byAddress, this.keys.get(key)?.address ?? '', fromLatin1(key));
+    for (const [address, names] of byAddress) void this.parts.tell(address, { type: 'untrack', names });
+    return this.take(keys);
+  }
+
+  /** Out of the table. Returns who had which. */
+  private take(keys: readonly string[]): ReadonlyMap<Tracker, string[]> {
+    const had = new Map<Tracker, string[]>();
+    for (const key of keys) {
+      for (const tracker of this.keys.get(key)?.trackers ?? []) {
+        this.trackers.get(tracker)?.delete(key);
+        addTo(had, tracker, key);
+      }
+      this.keys.delete(key);
+    }
+    return had;
+  }
+
+  private dropAll(): void {
+    this.untrack([...this.keys.keys()]);
+    for (const tracker of this.trackers.keys()) tracker.onInvalid(undefined);
+  }
+
+  private beginAnew(): void {
+    this.dropAll();
+    if (this.broad.size > 0) void this.repeatPrefixes();
+  }
+
+  /** What they have read until all leaders know again, nobody may have watched. */
+  private async repeatPrefixes(): Promise<void> {
+    await this.tellPrefixes();
+    for (const tracker of this.broad) tracker.onInvalid(undefined);
+  }
+
+  private async tellPrefixes(): Promise<void> {
+    const { tell, scheduler } = this.parts;
+    const { leaders } = this;
+    const names = [...new Set([...this.broad].flatMap(({ prefixes }) => prefixes))].map(fromLatin1);
+    for (const address of this.told)
+      if (!leaders.includes(address)) void tell(address, { type: 'prefixes', names: [] });
+    this.told = leaders;
+    const answers = await Promise.all(leaders.map((address) => tell(address, { type: 'prefixes', names })));
+    if (answers.every(Boolean) || this.broad.size === 0 || this.isRepeatDue) return;
+    this.isRepeatDue = true;
+    scheduler.after(PAUSE_MS, () => {
+      this.isRepeatDue = false;
+      void this.repeatPrefixes();
+    });
+  }
+}
+
+function addTo<Key, Item>(lists: Map<Key, Item[]>, key: Key, item: Item): void {
+  const list = lists.get(key);
+  if (list === undefined) lists.set(key, [item]);
+  else list.push(item);
+}
