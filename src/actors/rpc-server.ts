@@ -154,6 +154,8 @@ export class RpcServer {
   /** Who may ask what. */
   readonly access: Access;
   readonly activity: Activity;
+  /** Of the cluster, as the control side has told it: the plane hears of it later while it restores a snapshot. */
+  toldVersion = 0;
 
   constructor(plane: KvPlane, topology: TopologyNews, metrics: Metrics, access = new Access()) {
     this.plane = plane;
@@ -334,7 +336,7 @@ export class RpcServer {
 
   /** As this node has applied it (cluster/cluster-version.ts). */
   private get clusterVersion(): number {
-    return this.plane.currentView?.clusterVersion ?? 0;
+    return Math.max(this.toldVersion, this.plane.currentView?.clusterVersion ?? 0);
   }
 
   private isTooNew(request: KvRequest): boolean {

@@ -387,6 +387,7 @@ export class Node {
     if (told !== this.loggedView) this.logger.info({ role, term, leader, up, size }, 'view of the cluster changed');
     this.loggedView = told;
     this.starts.onView(view);
+    this.service.toldVersion = view.clusterVersion;
     this.pubSub.notifications.onSetting(view.keyEvents ?? '');
     this.activity.events.onView(view, Date.now());
     this.listener.onView(view, this.store.ecc);

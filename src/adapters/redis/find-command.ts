@@ -6,6 +6,7 @@ import { COMMANDS } from './command-table.js';
 import { failureText } from './outcomes.js';
 import { redirection } from './redirection.js';
 import type { RedisClient } from './redis-client.js';
+import type { Reply } from './replies.js';
 import type { RedisRequest } from './request-parser.js';
 
 /** The older protocol cannot tell replies from messages. */
@@ -50,6 +51,29 @@ export function findCommand(
   if (fits) return command;
   client.stats.onRejected(name);
   return new CommandError(`ERR wrong number of arguments for '${name}' command`);
+}
+
+const BY_CLUSTER = new Set('eval evalsha eval_ro evalsha_ro select exec flushall flushdb move copy'.split(' '));
+
+/**
+ * Whether what the command does depends on the version of the cluster or on its users, which a node that has just started does not know yet. It
+ * would run a script as for the first release, up to the first key that it builds, and leave half a job behind.
+ */
+export function comesTooEarly({ visitor }: RedisClient, { name }: Command): boolean {
+  return visitor.mustWait && BY_CLUSTER.has(name);
+}
+
+/** A client whose SELECT is refused goes on in another database: so where the node stays behind, the connection ends instead. */
+export async function onceCaughtUp(client: RedisClient, run: () => Reply | Promise<Reply>): Promise<Reply> {
+  const { service } = client.node;
+  try {
+    await service.access.untilKnown();
+  } catch (error) {
+    client.cutOff();
+    throw error;
+  }
+  await service.untilDatabases();
+  return run();
 }
 
 function unknownCommand([name, ...args]: readonly Buffer[]): string {

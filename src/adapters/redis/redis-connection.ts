@@ -12,7 +12,7 @@ import { errorFields, type Logger } from '../../base/log.js';
 import { readSocket, type SocketReader } from '../socket-reads.js';
 import { type Command, CommandError } from './command.js';
 import { databaseBehind } from './database-number.js';
-import { findCommand } from './find-command.js';
+import { comesTooEarly, findCommand, onceCaughtUp } from './find-command.js';
 import type { Holder, InputMemory } from './input-memory.js';
 import { inDatabase, keysAmong } from './keys-among.js';
 import { failureReply } from './outcomes.js';
@@ -310,7 +310,7 @@ export class RedisConnection implements Holder, SocketReader {
     if (command instanceof CommandError) return this.tell(this.refuse(command));
     const place = new Place(this, command, this.client.protocol, this.batch);
     this.places.push(place);
-    place.goesAlone = mustGoAlone(command, args);
+    place.goesAlone = mustGoAlone(command, args) || comesTooEarly(this.client, command);
     if (place.goesAlone) this.isHeld = true;
     this.unanswered++;
     place.batch.unanswered++;
@@ -382,6 +382,7 @@ export class RedisConnection implements Holder, SocketReader {
   private runOrQueue(place: Place, command: Command, args: readonly Buffer[]): Reply | Promise<Reply> | undefined {
     const { transaction, requests } = this.client;
     if (transaction !== undefined && !NOT_QUEUED.has(command.name)) return this.queue(transaction, command, args);
+    if (comesTooEarly(this.client, command)) return onceCaughtUp(this.client, () => this.run(command, args));
     if (command.run !== undefined) return this.run(command, args);
     try {
       place.plan = command.plan?.(args);

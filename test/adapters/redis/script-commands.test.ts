@@ -8,6 +8,7 @@ import { isScripted } from '../../../src/store/scripts.js';
 import { FakeRedisPort } from '../../support/fake-redis-port.js';
 import { request, type RedisSocket } from '../../support/redis-socket.js';
 import { waitFor } from '../../support/wait-for.js';
+import { EmptyCache } from './scripts/empty-cache.js';
 
 interface Asked {
   readonly request: KvRequest;
@@ -119,4 +120,23 @@ describe('a user', () => {
     expect(await client.ask('EVAL', 'return 1', '1', 'yours:1')).toMatch(/^-NOPERM .*yours:1/);
     expect(asked).toEqual([]);
   });
+});
+
+test('a node that has just started runs no script as for the version that its log began with', async () => {
+  const [unknown, cache] = [new Access(undefined, false), new EmptyCache()];
+  const starting = await FakeRedisPort.open((wanted) => Promise.resolve(cache.answer(wanted)), unknown);
+  try {
+    const { clusterVersion } = starting.cache;
+    starting.cache.clusterVersion = 1;
+    const early = await starting.connect();
+    early.send(
+      Buffer.concat([request('PING'), request('EVAL', "return redis.call('INCR', KEYS[1] .. 1)", '1', 'job')]),
+    );
+    await early.reply();
+    starting.cache.clusterVersion = clusterVersion;
+    unknown.setUsers([]);
+    expect(await early.reply()).toBe(':1\r\n');
+  } finally {
+    await starting.close();
+  }
 });
