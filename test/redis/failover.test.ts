@@ -1,14 +1,16 @@
-/** What Redis clients see while a primary is killed under their requests: no write is lost, none is done twice, no read is stale. */
+/** What Redis clients see while a primary is killed under their requests: no write is lost, none is done twice, no read is stale, no wait ends. */
 import { expect, test } from 'vitest';
 import { asDcacheError } from '../../src/base/errors.js';
 import { untilRedundant } from '../process/ecc-scene.js';
 import { playScene, SCENE_TIMEOUT_MS, type Scene } from '../process/harness.js';
 import { Load } from '../process/load/load.js';
+import { RedisSocket } from '../support/redis-socket.js';
 import { RedisCache } from './redis-cache.js';
 import { SHAPES } from './redis-cluster.js';
 
 const LANES_A_CLIENT = 4;
 const COUNTERS = 5;
+const LISTS = 12;
 
 /** Increments that go on until they are stopped, and what was said of them. */
 class Counting {
@@ -46,6 +48,22 @@ async function victimOf(scene: Scene, isEcc: boolean): Promise<string> {
   return scene.leader();
 }
 
+/** Has a client wait for each of so many lists that any node leads some. Resolves with what pushes to them, and expects all to be served. */
+async function waitAt(scene: Scene, id: string): Promise<() => Promise<void>> {
+  const open = (): Promise<RedisSocket> => RedisSocket.open(scene.planOf(id).redis);
+  const [pusher, ...workers] = await Promise.all([open(), ...Array.from({ length: LISTS }, open)]);
+  for (const [i, worker] of workers.entries()) worker.send(`BLPOP jobs${i} 0\r\n`);
+  await scene.until('all wait', async () => (await pusher.ask('INFO', 'clients')).includes(`blocked_clients:${LISTS}`));
+  return async () => {
+    for (const [i, worker] of workers.entries()) {
+      await scene.until('a job is pushed', async () => (await pusher.ask('RPUSH', `jobs${i}`, 'work')).startsWith(':'));
+      expect(await worker.reply()).toMatch(/^\*2\r\n[^]*work\r\n$/);
+      worker.close();
+    }
+    pusher.close();
+  };
+}
+
 test.each(SHAPES)('in %s', { timeout: SCENE_TIMEOUT_MS }, async (_, shape) => {
   await playScene(async (scene) => {
     await scene.startAll();
@@ -59,6 +77,7 @@ test.each(SHAPES)('in %s', { timeout: SCENE_TIMEOUT_MS }, async (_, shape) => {
     ];
     const clients = [first, ...others];
     try {
+      const serveWaiting = await waitAt(scene, survivors[0] ?? '');
       const load = new Load(first, ...others);
       const counting = new Counting(clients);
       await load.untilWritten(300);
@@ -70,6 +89,7 @@ test.each(SHAPES)('in %s', { timeout: SCENE_TIMEOUT_MS }, async (_, shape) => {
       // The client of the library waits where a busy machine loses one more node for a moment.
       const reader = scene.client(...survivors);
       await load.settle(reader);
+      await serveWaiting();
 
       const values = await Promise.all(Array.from({ length: COUNTERS }, (__, i) => reader.get(`counter ${i}`)));
       const total = values.reduce((sum, value) => sum + Number(value), 0);

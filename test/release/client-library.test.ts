@@ -17,7 +17,7 @@ const HOUR_MS = 3_600_000;
 /** Travels in pieces. */
 const LARGE = 'large '.repeat(500_000);
 /** Private ones, and what is called elsewhere: nodes of both releases refuse to publish, which is asked below. */
-const NOT_ASKED = ['constructor', 'encode', 'decode', 'publish', 'subscribe'];
+const NOT_ASKED = ['constructor', 'encode', 'decode', 'publish', 'subscribe', 'nearStatistics'];
 
 async function listOf<T>(items: AsyncIterable<T>): Promise<T[]> {
   const list: T[] = [];
@@ -137,9 +137,13 @@ describe.each(SHAPES)('$mode mode', (shape) => {
     await withRelease(old, shape, async (scene) => {
       await scene.startAll();
       await useLibrary(thisBuild, scene.endpoints, old.release === '0.1.0' ? 'refused' : 'done');
-      const client = new thisBuild.DcacheClient({ endpoints: scene.endpoints, timeoutMs: 1_000 });
+      const client = new thisBuild.DcacheClient({ endpoints: scene.endpoints, timeoutMs: 1_000, nearCache: '1mb' });
       await expect(client.publish('news', 'text')).rejects.toMatchObject({ code: 'UNREACHABLE' });
       await expect(client.subscribe('news', () => undefined)).rejects.toMatchObject({ code: 'UNREACHABLE' });
+      // They promise nothing either, so that every read asks.
+      await client.set('far', 'away', { timeoutMs: 60_000 });
+      for (let i = 0; i < 20; i++) expect(await client.get('far', { timeoutMs: 60_000 })).toBe('away');
+      expect(client.nearStatistics()).toMatchObject({ hits: 0, misses: 20 });
       await client.close();
     });
   });

@@ -1,5 +1,6 @@
 /** The service of one partition, with a primary whose commits the test decides, and everything around it in its hands. */
 import type { PendingRequest } from '../../../src/actors/data/request-router.js';
+import { NearHolds, nearRules } from '../../../src/actors/ecc/near-holds.js';
 import { Decisions } from '../../../src/actors/ecc/replica.js';
 import { PartitionService } from '../../../src/actors/ecc/partition-service.js';
 import { Slices } from '../../../src/actors/runtime/slices.js';
@@ -10,6 +11,7 @@ import { ValuePacker } from '../../../src/compression/value-packer.js';
 import { ALWAYS, FOREVER, type KvReply, type KvRequest } from '../../../src/store/requests.js';
 import { Repacking } from '../../../src/store/repacking.js';
 import { NO_STRIPE } from '../../../src/store/segment.js';
+import { KeyWatch } from '../../../src/store/watch/key-watch.js';
 import { VirtualScheduler } from '../../support/virtual-scheduler.js';
 import { FakePartition } from './fake-partition.js';
 import { pendingRequest } from '../../support/callers.js';
@@ -43,6 +45,7 @@ export class ServedPartition {
   readonly decisions: Decisions;
   readonly scheduler = new VirtualScheduler();
   readonly lease = { isHeld: true };
+  readonly watch = new KeyWatch();
   readonly service: PartitionService;
   /** Segments that are missing whatever is asked, besides those that are. */
   needed: readonly number[] = [];
@@ -72,6 +75,12 @@ export class ServedPartition {
       pack: (write) => write,
       packValue: (_key, value) => this.packer.pack(value, 16_384),
       scripts: new NodeScripts(NULL_LOGGER).engine,
+      watch: this.watch,
+      holds: new NearHolds({
+        ...{ partition: 0, rules: nearRules(10, Infinity), scheduler, sureForMs: () => 1_000 },
+        tagOf: (key) => primary.store.partition.keyTag(key),
+        onRecalled: () => this.service.onProgress(),
+      }),
       rebuilder: {
         rebuild: (_position, numbers) =>
           new Promise((resolve, reject) => this.rebuilds.push({ numbers, resolve, reject })),

@@ -18,6 +18,12 @@ import {
   refusalFrame,
 } from '../../../src/adapters/data-link/greeting.js';
 import {
+  messagesIn as nearMessagesIn,
+  type NearCodec,
+  TO_HOLDER,
+  TO_NODE,
+} from '../../../src/adapters/near/near-codec.js';
+import {
   type Answer,
   answersIn as channelAnswersIn,
   Batch,
@@ -34,6 +40,7 @@ import {
 } from '../../../src/adapters/forwarding/kv-frames.js';
 import { decodeFrame, encodeFrame } from '../../../src/adapters/lmdb/journal-frame.js';
 import { encodeEntry, entryKey } from '../../../src/adapters/lmdb/records.js';
+import { ByteWriter } from '../../../src/base/byte-writer.js';
 import { concatBytes } from '../../../src/base/bytes.js';
 import { crc32c } from '../../../src/base/crc32c.js';
 import { life, node, someHeartbeat } from '../../cluster/some-maps.js';
@@ -277,6 +284,19 @@ export const FRAME_TARGETS: readonly Target[] = [
     },
     isRefusal: isFault,
   },
+  nearTarget('what a near cache says', TO_NODE, [
+    { type: 'read', key: Uint8Array.of(1, 2) },
+    { type: 'renew', hits: 300, forgotten: [{ partition: 3, tag: -7 }] },
+    { type: 'released' },
+    { type: 'goodbye' },
+  ]),
+  nearTarget('what a near cache is told', TO_HOLDER, [
+    { type: 'found', value: Uint8Array.of(1), version: 9, promised: { partition: 3, tag: -7, forMs: 300, ttlMs: 5 } },
+    { type: 'found', value: null, version: 0, promised: undefined },
+    { type: 'renewed', terms: [{ partition: 3, forMs: 300 }] },
+    { type: 'recall', partition: 3, tag: 7 },
+    { type: 'recall', partition: 3, tag: 'all' },
+  ]),
   {
     name: 'journal frame',
     group: 'frames',
@@ -296,3 +316,21 @@ export const FRAME_TARGETS: readonly Target[] = [
     isRefusal: isFault,
   },
 ];
+
+function nearTarget<Message>(name: string, codec: NearCodec<Message>, some: readonly Message[]): Target {
+  const written = (messages: readonly Message[]): Uint8Array => {
+    const writer = new ByteWriter();
+    for (const message of messages) codec.write(writer, message);
+    return writer.uint8(0).align(8).finish();
+  };
+  return {
+    name,
+    group: 'frames',
+    specimens: fc.array(fc.constantFrom(...some), { maxLength: 5 }).map(written),
+    read: (payload) => {
+      const messages = nearMessagesIn(codec, Uint8Array.from(payload));
+      assert.deepEqual(nearMessagesIn(codec, written(messages)), messages);
+    },
+    isRefusal: isFault,
+  };
+}
