@@ -37,8 +37,6 @@ export function testAcrossNodes(cluster: () => ProcessCluster): void {
   beforeEach(async () => {
     writer = await connect('n1');
     await writer.ask('FLUSHALL');
-    // In raft mode a read waits until its node has applied that.
-    for (const id of cluster().founders) await (await connect(id)).ask('GET', 'none');
   });
 
   afterEach(async () => {

@@ -78,13 +78,12 @@ export class PubSub {
       interest.change(change);
       return true;
     };
-    this.tracked = new TrackedKeys({ topology, ownAddress, tell, scheduler: eventLoopScheduler });
+    this.tracked = new TrackedKeys({ topology, tell, scheduler: eventLoopScheduler });
     const own = this.lines.open();
     this.waits = new Waits({
       topology,
       keeperAt: (address) => (address === ownAddress ? own : address === '' ? undefined : this.linkTo(address)),
       scheduler: eventLoopScheduler,
-      wallMs: Date.now,
     });
   }
 

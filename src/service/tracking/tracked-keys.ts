@@ -1,6 +1,6 @@
 /**
- * Which clients of this node cache which keys, and where this node has said that it wants to hear of them (interest.ts): in ecc mode at their
- * primaries, in raft mode here, where every entry is applied.
+ * Which clients of this node cache which keys, and where this node has said that it wants to hear of them (interest.ts): at the nodes that
+ * lead them. A follower of raft mode applies every entry too, but hears late that it may.
  *
  * Invariant: of a key that a client has read, the node that leads it has known before the read, or the client is told to drop it. Whenever
  * something may have been missed, since a link has broken or other nodes lead, all clients drop everything.
@@ -22,7 +22,6 @@ export interface Tracker {
 
 export interface TrackedKeysParts {
   readonly topology: Pick<TopologyNews, 'current' | 'listen'>;
-  readonly ownAddress: string;
   /** Resolves with whether that node goes by it. What is told to one node arrives in order. */
   readonly tell: (address: string, change: InterestChange) => Promise<boolean>;
   readonly scheduler: Scheduler;
@@ -104,14 +103,14 @@ export class TrackedKeys {
   }
 
   private get leaders(): readonly string[] {
-    const { mode, primaries } = this.topology;
-    return mode === 'raft' ? [this.parts.ownAddress] : [...new Set(primaries)];
+    const { mode, leader, primaries } = this.topology;
+    return mode === 'raft' ? [leader] : [...new Set(primaries)];
   }
 
   private begin(key: string): Tracked {
     if (this.keys.size >= LIMITS.maxTrackedKeys) this.dropOldest();
     const bytes = fromLatin1(key);
-    const address = this.topology.mode === 'raft' ? this.parts.ownAddress : leaderOfKey(this.topology, bytes);
+    const address = leaderOfKey(this.topology, bytes);
     const known = this.parts.tell(address, { type: 'track', names: [bytes] }).then((isKnown) => {
       tracked.known = undefined;
       if (!isKnown) this.invalidate([key]);

@@ -10,10 +10,8 @@ import type { LineKeeper, Ticket } from './lines.js';
 /** `unsure`: the key could not be asked, and nothing is taken. */
 export type Finding<Result> = { readonly result: Result } | 'nothing' | 'unsure';
 
-export interface Wish<Result> {
+export interface Wish<Result> extends Pick<Ticket, 'kind' | 'sinceMs'> {
   readonly keys: readonly Uint8Array[];
-  /** As a Ticket has it. */
-  readonly kind: string;
   /** Never rejects. Is not called again before it has resolved, nor after a result. */
   readonly take: (key: Uint8Array) => Promise<Finding<Result>>;
 }
@@ -23,7 +21,6 @@ export interface WaitsParts {
   /** The same for as long as the link to that client address stands; undefined while there is none. */
   readonly keeperAt: (address: string) => LineKeeper | undefined;
   readonly scheduler: Scheduler;
-  readonly wallMs: () => number;
 }
 
 /** Before what could not be reached is tried again. */
@@ -52,12 +49,11 @@ export class Waits {
     parts.topology.listen(() => this.onTopology());
   }
 
-  begin<Result>({ keys, kind, take }: Wish<Result>): Wait<Result> {
+  begin<Result>({ keys, kind, sinceMs, take }: Wish<Result>): Wait<Result> {
     const wait: Wait<Result> = new OneWait(take, () => {
       this.stands.get(wait)?.forEach(leave);
       this.stands.delete(wait);
     });
-    const sinceMs = this.parts.wallMs();
     const stands = keys.map((key) => this.join(wait, { key, kind, sinceMs, isBack: false }));
     this.stands.set(wait, stands);
     return wait;

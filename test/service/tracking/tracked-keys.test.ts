@@ -24,7 +24,7 @@ beforeEach(() => {
     tracked.onChanged(keys);
   });
   tracked = new TrackedKeys({
-    ...{ topology, scheduler, ownAddress: 'here' },
+    ...{ topology, scheduler },
     tell: (_, change) => {
       if (link.stands) interest.change(change);
       return Promise.resolve(link.stands);

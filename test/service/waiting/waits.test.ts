@@ -22,7 +22,7 @@ class FakeNode {
   private leader = 'a';
   private readonly topology = new TopologyNews(() => raftTopology([], this.leader));
   private readonly waits = new Waits({
-    ...{ topology: this.topology, scheduler, wallMs: () => scheduler.nowMs() },
+    ...{ topology: this.topology, scheduler },
     keeperAt: (address) => {
       const link = this.links.get(address) ?? { a, b, c }[address]?.lines.open();
       if (link !== undefined) this.links.set(address, link);
@@ -44,7 +44,7 @@ class FakeNode {
       if (other === undefined) elements--;
       return other ?? { result: name };
     };
-    const wait = this.waits.begin({ keys: [KEY], kind: 'list', take });
+    const wait = this.waits.begin({ keys: [KEY], kind: 'list', sinceMs: scheduler.nowMs(), take });
     void wait.outcome.then((result) => served.push(result));
     await scheduler.advance(1);
     return wait;

@@ -73,7 +73,7 @@ export class QueueClients {
       if (to === undefined || !network.connects(life.host, to.host)) return undefined;
       return links.set(address, new LineLink({ time, network, from, to, prng: this.prng })).get(address);
     };
-    const from = new QueueNode(life, () => time.nowMs, linkTo);
+    const from = new QueueNode(life, linkTo);
     this.nodes.set(life, from);
     life.watch.listen('x', ({ key }) => this.onExpired(toLatin1(key), life.host));
   }
@@ -169,7 +169,7 @@ export class QueueClients {
     const leader = (): string => leaderOfKey(node.life.topology.current, QUEUE);
     const before = leader();
     const isServed = await node.run(() => {
-      const wait = node.waits.begin({ keys: [QUEUE], kind: 'list', take });
+      const wait = node.waits.begin({ keys: [QUEUE], kind: 'list', sinceMs: this.world.time.nowMs, take });
       this.waiting.add(waiting);
       if (this.prng.chance(1, 4)) {
         node.thread.after(this.prng.between(1, MAX_THINK_MS), () => {

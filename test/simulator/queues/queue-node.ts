@@ -20,12 +20,12 @@ export class QueueNode {
   readonly lines: Lines;
   readonly waits: Waits;
 
-  constructor(life: Life, wallMs: () => number, keeperAt: (address: string) => LineKeeper | undefined) {
+  constructor(life: Life, keeperAt: (address: string) => LineKeeper | undefined) {
     this.life = life;
     this.host = life.host;
     this.thread = life.dataThread;
     this.lines = new Lines(life.watch, this.thread);
-    this.waits = new Waits({ topology: life.topology, scheduler: this.thread, wallMs, keeperAt });
+    this.waits = new Waits({ topology: life.topology, scheduler: this.thread, keeperAt });
   }
 
   /** What `work` comes to on the main thread; undefined if the process ends before. */

@@ -70,18 +70,30 @@ interface Waiting {
 }
 
 export async function takeOrWait(client: RedisClient, keys: readonly Buffer[], waiting: Waiting): Promise<Reply> {
+  // How long the first try takes depends on the way to the key, and must not decide who is first.
+  const sinceMs = Date.now();
   const first = await findingOf(waiting.attempt(true), waiting);
-  let reply = typeof first === 'object' ? first.result : await waitInLine(client, keys, waiting);
+  let reply = typeof first === 'object' ? first.result : await waitInLine(client, keys, waiting, sinceMs);
   // Nobody is told that there is nothing who has never seen that.
   if (reply === TIME_IS_OVER && first === 'unsure') reply = await waiting.attempt(false);
   if (reply === HUNG_UP) client.cutOff();
   return isNothing(reply) ? NO_ARRAY : reply;
 }
 
-async function waitInLine(client: RedisClient, keys: readonly Buffer[], waiting: Waiting): Promise<Reply> {
+async function waitInLine(
+  client: RedisClient,
+  keys: readonly Buffer[],
+  waiting: Waiting,
+  sinceMs: number,
+): Promise<Reply> {
   const { pubSub, service } = client.node;
   const { waitMs, kind = '' } = waiting;
-  const wait = pubSub.waits.begin({ keys, kind, take: (key) => takeIfThere(client, Buffer.from(key), waiting) });
+  const wait = pubSub.waits.begin({
+    keys,
+    kind,
+    sinceMs,
+    take: (key) => takeIfThere(client, Buffer.from(key), waiting),
+  });
   const timer = waitMs > MOST_MS ? undefined : setTimeout(() => wait.stop(TIME_IS_OVER), waitMs);
   const forgetUsers = service.access.listen(() => {
     try {
