@@ -35,15 +35,15 @@ scene('users are the same at every node, outlive a restart of all, and their pas
   expect(await scene.cli(['user', 'set', 'default', '--role', 'admin', '--no-password'])).toMatchObject({
     exitCode: 0,
   });
-  expect(await scene.cli(shop)).toMatchObject({
+  expect(await scene.cli([...shop, '--channel', 'news.*'])).toMatchObject({
     exitCode: 0,
-    stdout: 'shop may read and write keys that begin with cart:\n',
+    stdout: 'shop may read and write keys that begin with cart:, and channels like news.*\n',
   });
 
   const users = {
     users: [
       { name: 'default', role: 'admin', prefixes: [], passwords: 0, needsNoPassword: true },
-      { name: 'shop', role: 'write', prefixes: ['cart:'], passwords: 1, needsNoPassword: false },
+      { name: 'shop', role: 'write', prefixes: ['cart:'], channels: ['news.*'], passwords: 1, needsNoPassword: false },
     ],
   };
   for (const id of ['n1', 'n2', 'n3']) expect(await usersAt(scene, id)).toEqual(users);

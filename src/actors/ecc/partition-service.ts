@@ -423,6 +423,8 @@ export class PartitionService {
       return scheduler.nextTurn(() => this.attempt(pending));
     }
     if (index > 0) pending.exposed = true;
+    // A long one does not name all that it has looked at.
+    if (isLongScript(pending.request)) this.parts.holds?.recalls.spreadToAll();
     this.noteWrite(write, result, nowMs);
     const answer = result.type === 'transaction' ? done : result;
     const lookedAt = index > 0 ? index : isLongScript(pending.request) ? primary.lastIndex : this.newestOf(write);

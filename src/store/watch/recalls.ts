@@ -69,6 +69,11 @@ export class OpenRecalls {
     return [...this.byTag.values()].flatMap((recalls) => [...recalls]);
   }
 
+  /** Any key may give any other away from now on. */
+  spreadToAll(): void {
+    for (const recall of this.all) this.add(ALL_KEYS, recall);
+  }
+
   /** What an answer waits for that is about those keys in one step. From now on each of them would give the others away, and waits as they do. */
   of(tags: readonly number[]): readonly Recall[] {
     if (!tags.some((tag) => this.concern(tag))) return NO_RECALLS;

@@ -5,7 +5,7 @@
 import { fromLatin1, toLatin1 } from '../../../src/base/bytes.js';
 import { NULL_METRICS } from '../../../src/base/metrics.js';
 import type { Prng } from '../../../src/base/prng.js';
-import { Copies } from '../../../src/client/near/copies.js';
+import { Copies, type Copy, type Lease } from '../../../src/client/near/copies.js';
 import { Holding } from '../../../src/client/near/holding.js';
 import { PROMISE_MS } from '../../../src/service/near/messages.js';
 import { NearSession } from '../../../src/service/near/near-session.js';
@@ -25,9 +25,10 @@ export class NearReader {
   private readonly copies: Copies;
   private readonly clockRate: number;
   private readonly links = new Map<Life, { readonly holding: Holding; readonly cut: () => void }>();
+  private readonly promisedBy = new WeakMap<Lease, Life>();
   private renewedAtMs = 0;
-  /** It hears and says nothing until then, and goes on reading. */
-  private deafUntilMs = 0;
+  /** Nothing goes that way until then, and it goes on reading. */
+  private readonly hangsUntilMs = { there: 0, back: 0 };
   private isStopped = false;
 
   constructor(world: World, number: number, prng: Prng) {
@@ -62,7 +63,9 @@ export class NearReader {
       this.renewedAtMs = this.nowMs();
       for (const { holding } of links.values()) holding.renew(0);
     }
-    if (prng.chance(1, 150)) this.deafUntilMs = world.time.nowMs + prng.between(1, 2 * PROMISE_MS);
+    if (prng.chance(1, 80))
+      this.hangsUntilMs[prng.pick(['there', 'back', 'back'] as const)] =
+        world.time.nowMs + prng.between(1, 2 * PROMISE_MS);
     if (links.size > 0 && prng.chance(1, 100)) prng.pick([...links.values()]).cut();
   }
 
@@ -71,11 +74,23 @@ export class NearReader {
     const copy = this.copies.find(key, this.nowMs());
     if (copy === undefined) return false;
     const { text: value, version } = copy;
+    this.holdAgainstNodes(copy);
     trace.record(time.nowMs, this.host, 'reads near', key, version);
     const call = history.invoke(this.host, { key, input: { type: 'get' } }, time.nowMs);
     call.done({ type: 'get', value, version }, time.nowMs);
     reach.count('reads answered near');
     return true;
+  }
+
+  /** The history shows an old copy only if somebody has happened to ask a node just before. So all nodes are asked, at no cost of time. */
+  private holdAgainstNodes({ name, version, lease }: Copy): void {
+    for (const { life } of this.world.nodes) {
+      if (life?.alive !== true || life.dataThread.paused) continue;
+      const found = life.plane.readAtOnce?.({ type: 'get', key: fromLatin1(name) });
+      if (found === undefined || (found.version === version && life === this.promisedBy.get(lease))) continue;
+      const details = `${this.host} holds ${name} at version ${version}, ${life.host} answers ${found.version}`;
+      this.world.invariants.fail('I30: only who has promised a copy answers for its key, and the same', details);
+    }
   }
 
   private fetch(key: string): void {
@@ -87,6 +102,8 @@ export class NearReader {
     if (life?.alive !== true) return;
     const call = history.invoke(this.host, { key, input: { type: 'get' } }, time.nowMs);
     (this.links.get(life)?.holding ?? this.linkTo(life)).read(key, bytes, (found) => {
+      const lease = this.copies.find(key, -Infinity)?.lease;
+      if (lease !== undefined && !this.promisedBy.has(lease)) this.promisedBy.set(lease, life);
       if (found === undefined) call.notDone(time.nowMs);
       else call.done({ type: 'get', value: found.value && toLatin1(found.value), version: found.version }, time.nowMs);
     });
@@ -97,16 +114,16 @@ export class NearReader {
     const { time } = world;
     const { plane, dataThread: thread } = life;
     let isCut = false;
-    const newWay = (): ((task: () => void) => void) => {
+    const newWay = (way: 'there' | 'back'): ((task: () => void) => void) => {
       let lastMs = 0;
       return (task) => {
-        lastMs = Math.max(lastMs, this.deafUntilMs, time.nowMs + prng.between(1, MAX_DELAY_MS));
+        lastMs = Math.max(lastMs, this.hangsUntilMs[way], time.nowMs + prng.between(1, MAX_DELAY_MS));
         time.at(lastMs, () => {
           if (!isCut) task();
         });
       };
     };
-    const [there, back] = [newWay(), newWay()];
+    const [there, back] = [newWay('there'), newWay('back')];
     const holding = new Holding(
       this.copies,
       (message) => there(() => thread.post(() => session.onMessage(message))),
