@@ -113,7 +113,7 @@ class Asked implements Caller {
   }
 
   onFailure(error: DcacheError): void {
-    if (this.isPatient && !this.isPlaced && mayBeDoneLater(error) && this.asksAgain(error)) return;
+    if (this.isPatient && !this.isPlaced && mayBeDoneLater(error, this.request) && this.asksAgain(error)) return;
     const ms = this.service.counts.onAnswered(this.request.type, error.code, this.startedAtMs);
     if (this.client !== undefined) this.service.activity.onFailure(this.request, error.code, ms, this.client.address);
     this.caller.onFailure(error);
@@ -458,7 +458,9 @@ function isFitFor(visitor: Visitor, request: KvRequest): boolean {
 }
 
 /** A node that is stopping will not do it; others are asked by the client. */
-function mayBeDoneLater({ code, retryable }: DcacheError): boolean {
+function mayBeDoneLater({ code, retryable }: DcacheError, request: KvRequest): boolean {
+  // LLEN and its kin travel as writes do, and have done nothing whatever became of them.
+  if (code === 'OUTCOME_UNKNOWN') return isScripted(request) && request.script.readsOnly;
   return retryable && code !== 'SHUTTING_DOWN';
 }
 

@@ -64,6 +64,7 @@ export interface NodeConfig {
   readonly security: SecurityOptions | undefined;
   /** Redis clients of other machines are served in plain text, whoever they are. */
   readonly isInsecure: boolean;
+  readonly redisHangsUp: boolean;
   /** Undefined in raft mode. */
   readonly ecc: EccConfig | undefined;
 }
@@ -152,6 +153,7 @@ function resolve(options: NodeOptions, placeNumber: number): NodeConfig {
     memoryRules,
     compression: resolveCompression(options),
     security: resolveSecurity(options),
+    redisHangsUp: options.redisHangUp ?? false,
     isInsecure: options.insecure ?? false,
     ecc: mode === 'raft' ? undefined : resolveEcc(withZone, founders.length, defaults.dataListen, timings, memoryRules),
   };

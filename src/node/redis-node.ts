@@ -28,6 +28,7 @@ export function describeNode(
     scripts,
     pubSub,
     servesUsersOnly: servesUsersOnly(config, listen),
+    hangsUp: config.redisHangsUp,
     runId: randomBytes(20).toString('hex'),
     version: VERSION,
     nodeId: config.nodeId,

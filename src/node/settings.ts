@@ -96,6 +96,11 @@ export const SETTINGS = {
     description: 'where clients of Redis Cluster find that port, if it is elsewhere for them, as behind a mapped port',
     helpValue: 'HOST[:PORT]',
   },
+  redisHangUp: {
+    kind: 'true or false',
+    description:
+      'end a Redis connection in place of TRYAGAIN, CLUSTERDOWN or an unknown outcome, which stop workers of Celery',
+  },
   /** Host under which the other nodes and clients reach this one; the host of `listen` if left out. */
   advertiseHost: { kind: 'text', description: 'host by which others reach this node' },
   dataDir: { kind: 'text', description: 'folder of the log', default: '.dcache/MODE/ID' },

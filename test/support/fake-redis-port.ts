@@ -17,6 +17,7 @@ function describeNode(service: RpcServer, scripts: NodeScripts, owners: SlotOwne
   return {
     owners,
     servesUsersOnly: false,
+    hangsUp: false,
     service,
     ...identity,
     scripts,
@@ -33,13 +34,16 @@ export class FakeRedisPort {
   /** For a store whose changes clients are to hear of. */
   readonly watch = new KeyWatch();
   readonly scripts = new NodeScripts(NULL_LOGGER, this.watch);
+  /** Its settings may be changed. */
+  readonly node: Omit<RedisNode, 'hangsUp'> & { hangsUp: boolean };
   readonly cache: FakeCache;
   private readonly clients: RedisSocket[] = [];
   private port = 0;
 
   private constructor(execute: Execute, access?: Access, owners?: SlotOwners) {
     this.cache = new FakeCache(execute, undefined, access);
-    this.server = new RedisServer(describeNode(this.cache.service, this.scripts, owners), NULL_LOGGER);
+    this.node = describeNode(this.cache.service, this.scripts, owners);
+    this.server = new RedisServer(this.node, NULL_LOGGER);
   }
 
   /** @param access who may do what; everybody everything if left out. @param owners of slots, at a port for cluster clients */

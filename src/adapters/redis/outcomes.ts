@@ -27,3 +27,10 @@ export function failureText(error: unknown, isWrite = false): string {
   if (outcome === 'unknown' && code !== 'INTERNAL') return `TRYAGAIN ${message}`;
   return `ERR ${message}`;
 }
+
+/** Whether the reply, or one of those to a transaction, says that the cluster is in trouble, and nothing of the command itself. */
+export function tellsOfTrouble(reply: Reply): boolean {
+  if (typeof reply !== 'object' || reply === null || reply instanceof Uint8Array) return false;
+  if (!('type' in reply)) return reply.some(tellsOfTrouble);
+  return reply.type === 'error' && /^(?:TRYAGAIN|CLUSTERDOWN|ERR outcome unknown)/.test(reply.text);
+}

@@ -41,6 +41,8 @@ export interface RedisNode {
   readonly copies: number;
   /** It listens for other machines, in plain text: without users it serves nobody. */
   readonly servesUsersOnly: boolean;
+  /** Clients hear of trouble in the cluster as they do of a Redis that has died: their connection ends. */
+  readonly hangsUp: boolean;
   readonly scripts: {
     readonly texts: ScriptTexts;
     /** Those that use no other keys than they declare. */

@@ -15,7 +15,7 @@ import { databaseBehind } from './database-number.js';
 import { comesTooEarly, findCommand, onceCaughtUp } from './find-command.js';
 import type { Holder, InputMemory } from './input-memory.js';
 import { inDatabase, keysAmong } from './keys-among.js';
-import { failureReply } from './outcomes.js';
+import { failureReply, tellsOfTrouble } from './outcomes.js';
 import { type Batch, Place } from './place.js';
 import { carryOut } from './planned-command.js';
 import { HUNG_UP, type RedisClient, type Transaction } from './redis-client.js';
@@ -335,6 +335,7 @@ export class RedisConnection implements Holder, SocketReader {
     const hasFailed = isError(reply);
     this.client.stats.onDone(place.command?.name ?? '', place.startedAtMs, hasFailed);
     if (hasFailed) this.client.stats.onError(errorWord(reply));
+    if (this.client.node.hangsUp && tellsOfTrouble(reply)) this.cutOff();
     place.reply = reply;
     this.readyBytes += replyBytes(reply);
     if (place.goesAlone) {

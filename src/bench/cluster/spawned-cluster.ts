@@ -33,6 +33,8 @@ export interface SpawnOptions {
   readonly logFolder?: string | undefined;
   /** `warn` if left out. */
   readonly logLevel?: 'info' | 'warn' | undefined;
+  /** That every node is started with as well. */
+  readonly flags?: readonly string[];
   /** Gives up starting. */
   readonly signal?: AbortSignal | undefined;
 }
@@ -47,6 +49,7 @@ export class SpawnedCluster {
   private readonly supervised: boolean;
   private readonly logFolder: string;
   private readonly logLevel: string;
+  private readonly flags: readonly string[];
   private stopping = false;
 
   private constructor(shape: ClusterShape, places: readonly NodePlace[], options: SpawnOptions) {
@@ -55,6 +58,7 @@ export class SpawnedCluster {
     this.givenNetwork = options.network;
     this.supervised = options.supervised === true;
     this.logFolder = options.logFolder ?? this.folder;
+    this.flags = options.flags ?? [];
     this.logLevel = options.logLevel ?? 'warn';
   }
 
@@ -202,7 +206,7 @@ export class SpawnedCluster {
     if (place === undefined) throw new DcacheError('INVALID_ARGUMENT', `${nodeId} was not started here`);
     const data = join(this.folder, nodeId);
     mkdirSync(data, { recursive: true });
-    const command = [process.execPath, DCACHE, 'node', 'start', ...this.flagsOf(place, data)];
+    const command = [process.execPath, DCACHE, 'node', 'start', ...this.flagsOf(place, data), ...this.flags];
     const env = this.supervised ? { DCACHE_SUPERVISED: '1' } : {};
     const logFile = join(this.logFolder, `${nodeId}.log`);
     const placed = this.givenNetwork?.commandAt(nodeId, command) ?? command;

@@ -5,7 +5,7 @@ const { Queue, Worker } = require('bullmq');
 
 const [role, port, file, jobs, perSecond] = process.argv.slice(2);
 const connection = { host: '127.0.0.1', port: Number(port) };
-const LANES = 10;
+const LANES = 50;
 
 const note = (number) => appendFileSync(file, `${number}\n`);
 const complain = (error) => console.error(new Date().toISOString(), error.message);

@@ -23,8 +23,8 @@ export interface Servers {
   stop(): Promise<void>;
 }
 
-export async function startDcache(logFolder: string): Promise<Servers> {
-  const cluster = await SpawnedCluster.start(resolveShape({ mode: 'raft' }), { logFolder, logLevel: 'info' });
+export async function startDcache(logFolder: string, flags: readonly string[]): Promise<Servers> {
+  const cluster = await SpawnedCluster.start(resolveShape({ mode: 'raft' }), { logFolder, flags, logLevel: 'info' });
   const ports = cluster.redisEndpoints.map((address) => Number(address.split(':')[1]));
   let connections = 0;
   return {

@@ -22,14 +22,18 @@ const COMMANDS = {
   celery: [process.env['PYTHON'] ?? 'python3', join(HERE, 'celery_jobs.py')],
 } as const;
 
-const JOBS_A_SECOND = 400;
+/** Of dcache, as docs/queues.md has them. */
+const FLAGS = { bullmq: [], celery: ['--redis-hang-up'] } as const;
+
+/** Jobs are added no faster than in this time, so that there are five kills at least. */
+const ADDING_SECONDS = 125;
 const WORKERS = 2;
 const KILL_EVERY_MS = 20_000;
 const DOWN_MS = 4_000;
 /** Which of the kills strikes all. */
 const KILL_OF_ALL = 3;
-/** So many come after the last kill, to show who still works. */
-const LAST_JOBS = 15 * JOBS_A_SECOND;
+/** This part of the jobs comes after the last kill, to show who still works. */
+const LAST_JOBS = 0.12;
 /** Without a job being added or worked. */
 const PATIENCE_MS = 40_000;
 const LOOK_MS = 1_000;
@@ -52,7 +56,7 @@ export async function soak(
     rmSync(folder, { recursive: true, force: true });
     mkdirSync(folder, { recursive: true });
     const [port = 0] = await freePorts(1);
-    const started = await (servers === 'dcache' ? startDcache : startSentinel)(folder);
+    const started = await (servers === 'dcache' ? startDcache(folder, FLAGS[program]) : startSentinel(folder));
     const run = new Soak({ command: COMMANDS[program], servers: started, port, jobs, folder });
     try {
       const found = await run.play();
@@ -107,7 +111,7 @@ class Soak {
         if (!adder.running && notWorked === 0) break;
         if (before !== `${acknowledged} ${notWorked}`)
           [before, movedAtMs] = [`${acknowledged} ${notWorked}`, performance.now()];
-        if (performance.now() < killAtMs || !adder.running || acknowledged > jobs - LAST_JOBS) continue;
+        if (performance.now() < killAtMs || !adder.running || acknowledged > jobs * (1 - LAST_JOBS)) continue;
         killAtMs += KILL_EVERY_MS;
         await this.kill();
         firstAfterKills = this.notesOf(adder).at(-1) ?? 0;
@@ -137,7 +141,7 @@ class Soak {
     const { command, port, jobs, folder } = this.parts;
     const file = join(folder, `${name}.jobs`);
     writeFileSync(file, '');
-    const args = [role, port, file, jobs, JOBS_A_SECOND].map(String);
+    const args = [role, port, file, jobs, jobs / ADDING_SECONDS].map(String);
     const started = new NodeProcess(name, [...command, ...args], join(folder, `${name}.log`));
     this.processes.push(started);
     return started;

@@ -217,3 +217,20 @@ test('whoever waits hears what is published meanwhile', async () => {
   await other.ask('PUBLISH', 'news', 'hello');
   expect(await worker.reply()).toContain('hello');
 });
+
+test('a look at a list whose answer is lost is asked again', async () => {
+  meddle = () => {
+    meddle = () => undefined;
+    return Promise.reject(new DcacheError('OUTCOME_UNKNOWN', 'the link broke'));
+  };
+  expect(await worker.ask('LRANGE', 'jobs', '0', '-1')).toBe('*0\r\n');
+});
+
+test('a node may hang up on workers in place of telling them of trouble, but not of their own mistakes', async () => {
+  port.node.hangsUp = true;
+  expect(await worker.ask('LPOP', 'jobs', 'many')).toMatch(/^-ERR/);
+  meddle = () => Promise.reject(new DcacheError('OUTCOME_UNKNOWN', 'the link broke'));
+  await worker.ask('MULTI');
+  await worker.ask('SET', 'a', '1');
+  await expect(worker.ask('EXEC')).rejects.toThrow('the connection ended');
+});
