@@ -19,9 +19,7 @@ export async function beginTracking(client: RedisClient, args: readonly Buffer[]
   // It has hung up meanwhile.
   if (!client.others.has(client)) return OK;
   const tracking = trackingOf(client) ?? new Tracking(client, options);
-  tracking.options = options;
-  tracking.isRedirectBroken = false;
-  tracking.isException = false;
+  tracking.change(options);
   client.tracking = tracking;
   await pubSub.tracked.add(tracking);
   return OK;

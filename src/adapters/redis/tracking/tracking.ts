@@ -38,7 +38,7 @@ class Unsent {
  * Nodes do not tell who has changed a key. But these change theirs whenever they succeed, so that one change may be passed over: if that was
  * somebody else's, theirs comes after it.
  */
-const ALWAYS_CHANGE = new Set('set setex psetex mset getset incr decr incrby decrby incrbyfloat append'.split(' '));
+const ALWAYS_CHANGE = new Set('set setex psetex mset getset incr decr incrby decrby incrbyfloat'.split(' '));
 
 export class Tracking implements Tracker {
   options: TrackingOptions;
@@ -48,6 +48,8 @@ export class Tracking implements Tracker {
   private readonly client: RedisClient;
   /** In their order. */
   private readonly unsent: Unsent[] = [];
+  /** Of the last command that was answered: its own changes that are still to be heard of, as in raft mode. */
+  private ownToCome = new Set<string>();
   /** Since MULTI. */
   private queued: Unsent | undefined;
 
@@ -58,6 +60,14 @@ export class Tracking implements Tracker {
 
   get prefixes(): readonly string[] {
     return this.options.prefixes;
+  }
+
+  /** With other options it may hear of other keys, so that nothing is passed over on account of before. */
+  change(options: TrackingOptions): void {
+    this.options = options;
+    this.isRedirectBroken = false;
+    this.isException = false;
+    for (const own of this.owns) own.clear();
   }
 
   /** Before the command begins, or is queued. What it returns is to be called when its reply is written. */
@@ -77,6 +87,7 @@ export class Tracking implements Tracker {
     this.track(unsent);
     return (reply) => {
       this.unsent.shift();
+      if (unsent.own.size > 0 && !isError(reply)) this.ownToCome = unsent.own;
       this.tell(isError(reply) ? unsent.invalid?.concat(unsent.passedOver) : unsent.invalid);
     };
   }
@@ -84,7 +95,12 @@ export class Tracking implements Tracker {
   onInvalid(keys: readonly string[] | undefined): void {
     const last = this.unsent.at(-1);
     if (keys === undefined && last !== undefined) last.invalid = undefined;
-    this.tell(keys?.filter((key) => !this.holdsBack(key)));
+    if (keys === undefined) for (const own of this.owns) own.clear();
+    this.tell(keys?.filter((key) => !this.ownToCome.delete(key) && !this.holdsBack(key)));
+  }
+
+  private get owns(): readonly Set<string>[] {
+    return [this.ownToCome, ...this.unsent.map(({ own }) => own)];
   }
 
   private holdsBack(key: string): boolean {
@@ -99,12 +115,15 @@ export class Tracking implements Tracker {
     const { name, flags, group } = command;
     const isTracked = mode !== 'bcast' && (mode === 'optin') === this.isException;
     const reads = isTracked && (flags.includes('readonly') || group === 'scripting');
-    const hasCondition = name === 'set' && args.slice(2).some((word) => /^[nx]x$/i.test(word.toString('latin1')));
+    const hasCondition =
+      name === 'set' && args.slice(2).some((word) => /^(?:[nx]x|[ep]xat)$/i.test(word.toString('latin1')));
     const isOwn = noLoop && ALWAYS_CHANGE.has(name) && !hasCondition && this.client.transaction === undefined;
     for (const key of keysAmong(command, args)) {
       if (key.length > LIMITS.maxKeyBytes || !this.mayKnow(key)) continue;
       const text = toLatin1(key);
       unsent.named.add(text);
+      // From now on it may hold what is newer than its own change.
+      if (noLoop) for (const own of this.owns) own.delete(text);
       if (reads) unsent.read.add(text);
       if (isOwn) unsent.own.add(text);
     }
@@ -132,7 +151,7 @@ export class Tracking implements Tracker {
     const names = keys === undefined ? null : [...new Set(keys)].map(fromLatin1).filter(isTold).map(nameOf);
     if (names?.length === 0) return;
     const target = options.redirect ?? client;
-    if (target !== client && !client.others.has(target)) {
+    if (target !== client && (target.isLeaving || !client.others.has(target))) {
       this.isRedirectBroken = true;
       if (client.protocol === 3) push(client, ['tracking-redir-broken', target.id]);
       return;

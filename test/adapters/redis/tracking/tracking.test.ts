@@ -79,6 +79,13 @@ test('with NOLOOP its own sets are passed over', async () => {
   expect(await say(reader, 'CLIENT TRACKINGINFO')).toBe('invalidate a flags on bcast noloop redirect :0 prefixes');
 });
 
+test('a set of its own of which it never hears passes over nothing that it reads later', async () => {
+  await say(reader, 'CLIENT TRACKING ON NOLOOP', 'SET a 1');
+  await say(reader, 'GET a');
+  await say(writer, 'SET a 2');
+  expect(await say(reader)).toBe('invalidate a');
+});
+
 test('a connection of RESP2 is told in the place of another', async () => {
   const listener = await port.connect();
   const id = await say(listener, 'CLIENT ID');
