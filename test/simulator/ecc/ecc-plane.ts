@@ -13,7 +13,7 @@ import type { ErasureCodec } from '../../../src/erasure/erasure-codec.js';
 import { runRebuild, type RebuildJob } from '../../../src/recovery/rebuild-plan.js';
 import { GroupReplica } from '../../../src/replication/group-replica.js';
 import { seedOfCluster, SipKeyHash } from '../../../src/store/key-hash.js';
-import type { Caller, KvRequest } from '../../../src/store/requests.js';
+import type { Caller, GetReply, GetRequest, KvRequest } from '../../../src/store/requests.js';
 import { RequestSender } from '../requests.js';
 import type { PlaneParts, PlaneSetup, SimPlane } from '../sim-mode.js';
 import { SimSnapshotFiles } from '../snapshot-files.js';
@@ -179,6 +179,10 @@ export class EccSimPlane implements SimPlane {
 
   ask(request: KvRequest, timeoutMs: number, forwarded: boolean, caller: Caller): void {
     this.side.ask(request, timeoutMs, forwarded, caller);
+  }
+
+  readAtOnce(request: GetRequest): GetReply | undefined {
+    return this.side.readAtOnce(request);
   }
 
   holdable(key: Uint8Array): Holdable | undefined {

@@ -53,7 +53,7 @@ function runNear(seed: number): Promise<RunReport> {
   const keys = Math.min(drawn.workload.keys, 12);
   const few = { keys, keyNames: drawn.workload.keyNames.slice(0, keys), maxThinkMs: 60, maxValueBytes: 20 };
   const workload = { ...drawn.workload, ...few, nearReaders: 2, queueWorkers: 0, hashesPercent: 0 };
-  return runWith(seed, { ...drawn, workload });
+  return runWith(seed, { ...drawn, workload, ecc: drawn.ecc && { ...drawn.ecc, clocksStandStill: false } });
 }
 
 /** What `play` fails with, cut short. */
