@@ -76,8 +76,10 @@ export const LISTS: Scripts = {
     ['SORT l BY w* GET # GET w*', '*8 $2 10 $1 5 $1 3 $2 10 $1 2 $2 20 $1 1 $2 30'],
     ['SORT l STORE to', ':4'],
     ['LRANGE to 0 -1', '*4 $1 1 $1 2 $1 3 $2 10'],
-    ['SADD s b a', ':2'],
+    ['SADD s b aa', ':2'],
     ['SORT s', "-ERR One or more scores can't be converted into double"],
-    ['SORT s ALPHA', '*2 $1 a $1 b'],
+    ['SORT s ALPHA', '*2 $2 aa $1 b'],
+    ['SORT s BY nothing STORE to', ':2'],
+    ['LRANGE to 0 -1', '*2 $2 aa $1 b'],
   ],
 };

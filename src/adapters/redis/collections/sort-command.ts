@@ -59,11 +59,11 @@ function optionsIn(args: readonly Buffer[]): Options {
   return options;
 }
 
-/** In the order that they have, if any. */
+/** In the order that they have. A set has none, and is given that of its bytes, as scripts and STORE get it from Redis. */
 function* elementsOf(key: Uint8Array): Steps<readonly Uint8Array[]> {
   const { found, of } = yield* asked({ type: 'inspect', key });
   if (!found) return [];
-  if (of === 'set') return yield* readAll(key);
+  if (of === 'set') return (yield* readAll(key)).toSorted((a, b) => Buffer.compare(a, b));
   if (of === 'list') {
     const list = yield* List.open(key);
     return yield* list.slice(0, list.length);
