@@ -25,6 +25,8 @@ export const LIMITS = {
   maxScriptMemoryBytes: 16 * MIB,
   /** Keys that a script which runs in turns may change, or depend on: all of that is one entry of a log, applied in one turn. */
   maxLongScriptKeys: 200_000,
+  /** Its changes in ecc mode. Each takes up to 10 µs of that turn, and a node whose turn outlasts its lease is taken out. */
+  maxEccScriptChanges: 20_000,
   /** Texts of scripts that a node keeps for EVALSHA; the last one in any case. */
   maxScriptTextBytes: 32 * MIB,
   /** A value above this travels in pieces: on a Session, between nodes, and in the logs of both modes. */

@@ -3,6 +3,8 @@
  * keys: they would make it begin anew, as any write does to a key that it has looked at. There is one at a time, since each may hold much memory.
  */
 import { toLatin1 } from '../../base/bytes.js';
+import { DcacheError } from '../../base/errors.js';
+import { LIMITS } from '../../base/limits.js';
 import {
   isLongScript,
   KeyNeeded,
@@ -19,6 +21,16 @@ interface UnderWay {
   readonly script: LongScript;
   /** Undefined while it runs. */
   outcome?: ScriptAnswer | KeyNeeded | undefined;
+}
+
+/** Why ecc mode does not carry out so many changes of a script; undefined if it does. */
+export function tooManyChanges(count: number): DcacheError | undefined {
+  const most = LIMITS.maxEccScriptChanges;
+  if (count <= most) return undefined;
+  return new DcacheError(
+    'INVALID_ARGUMENT',
+    `the script makes ${count} changes, at most ${most} are allowed in ecc mode: do it in parts`,
+  );
 }
 
 export class LongScripts {

@@ -49,7 +49,7 @@ import { KeyNews } from '../../store/watch/key-news.js';
 import { KeyWatch } from '../../store/watch/key-watch.js';
 import { areOver, NO_RECALLS, type Recall } from '../../store/watch/recalls.js';
 import type { WriteCost } from '../../store/write-cost.js';
-import { LongScripts } from '../data/long-scripts.js';
+import { LongScripts, tooManyChanges } from '../data/long-scripts.js';
 import type { PendingRequest } from '../data/request-router.js';
 import { PIECE_SIZES, type PieceSizes } from '../data/upload-queue.js';
 import type { Scheduler } from '../runtime/scheduler.js';
@@ -400,6 +400,8 @@ export class PartitionService {
     const done: KvReply = { type: 'transaction', replies: [], told };
     if (isStopped) return pending.done(done);
     const { unchanged = scripts.seen, requests = scripts.changes() } = answer;
+    const refusal = isLong ? tooManyChanges(requests.length) : undefined;
+    if (refusal !== undefined) return pending.failed(refusal);
     // It leaves out what it has deleted without finding it.
     if (isLong) decisions.forgetMisses();
     const missing = requests.find((part) => decisions.segmentsNeeded(part).length > 0);

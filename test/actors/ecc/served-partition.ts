@@ -74,7 +74,7 @@ export class ServedPartition {
       repacking: new Repacking(this.packer),
       pack: (write) => write,
       packValue: (_key, value) => this.packer.pack(value, 16_384),
-      scripts: new NodeScripts(NULL_LOGGER).engine,
+      scripts: new NodeScripts(NULL_LOGGER, this.watch).engine,
       watch: this.watch,
       holds: new NearHolds({
         ...{ partition: 0, rules: nearRules(10, Infinity), scheduler, sureForMs: () => 1_000 },
