@@ -18,7 +18,7 @@ import { added, incremented } from '../../src/store/commands/increment.js';
 import { isUnchanged, transactionRefusal } from '../../src/store/commands/transaction.js';
 import { ALL_DATABASES, databaseOf, DATABASES } from '../../src/store/databases.js';
 import { encodeFields, fieldsIn } from '../../src/store/hashes/fields.js';
-import { encodeAny, encodeValues } from '../../src/store/hashes/hash-answers.js';
+import { encodeAny, encodeValues, pageOf } from '../../src/store/hashes/hash-answers.js';
 import { encodeInteger } from '../../src/store/number-values.js';
 import { MapStoreRestore, MapStoreSnapshot, type MapRecord, type MapStoreState } from './map-store-snapshot.js';
 import { NO_CAP, type MemoryRules } from '../../src/store/memory-cap.js';
@@ -146,6 +146,7 @@ export class MapStore implements KvStore {
         const { of } = record;
         if (request.hash?.type === 'any') return { type: 'get', value: encodeAny(of, record.value), version };
         if (of !== (request.hash && (request.hash.of ?? 'hash'))) return wrongType(of);
+        if (request.hash?.type === 'page') return { type: 'get', value: pageOf(0, value), version };
         if (request.hash?.type === 'fields') {
           const fields = fieldMap(record);
           return {
@@ -321,6 +322,7 @@ export class MapStore implements KvStore {
     const key = toLatin1(name);
     const before = this.records.get(key);
     const of = change.of ?? 'hash';
+    if (change.type === 'take-over') return this.takeOver(key, toLatin1(change.from));
     if (before !== undefined && before.of !== of) return wrongType(before.of);
     const fields = fieldMap(before);
     let [count, isChanged] = [0, false];
@@ -338,8 +340,10 @@ export class MapStore implements KvStore {
     } else if (change.type === 'remove') {
       for (const field of change.names) if (fields.delete(toLatin1(field))) count++;
       isChanged = count > 0;
-    } else if (change.type === 'edit' || change.type === 'take-over') {
-      throw new Error('no client asks for what comes of drafts');
+    } else if (change.type === 'edit') {
+      if (before !== undefined) for (const field of change.fields) set(toLatin1(field.name), field.value);
+      for (const field of change.names) isChanged = fields.delete(toLatin1(field)) || isChanged;
+      count = 0;
     } else {
       const text = toLatin1(change.name);
       const content = fields.get(text);
@@ -357,6 +361,16 @@ export class MapStore implements KvStore {
     const list = [...fields].map(([field, content]) => ({ name: fromLatin1(field), value: content }));
     this.put(key, { value: encodeFields(list), of, version, expiresAtMs: before?.expiresAtMs ?? Infinity });
     return { type: 'change-hash', count, value, version };
+  }
+
+  private takeOver(key: string, from: string): WriteReply {
+    const record = this.records.get(from);
+    this.remove(key);
+    if (record?.of === undefined) return { type: 'change-hash', count: 0, value: null, version: 0 };
+    const version = ++this.lastVersion;
+    this.remove(from);
+    this.put(key, { ...record, version });
+    return { type: 'change-hash', count: 0, value: null, version };
   }
 
   private transaction({ unchanged, requests }: Write<'transaction'>): WriteReply {
