@@ -146,7 +146,7 @@ export const METRICS = {
   disk: {
     type: 'gauge',
     name: 'dcache_disk_bytes',
-    help: 'ecc mode: room on its disk that the node needs for its values when it is stopped (needed), and that it has (free).',
+    help: 'Room on its disk that a node of ecc mode needs for its values when it is stopped (needed), and that it has (free).',
     labels: ['of'],
   },
   candidateBytes: {
