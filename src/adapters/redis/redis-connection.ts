@@ -32,7 +32,7 @@ import {
   writeReply,
 } from './replies.js';
 import { ProtocolError, RequestParser, type RedisRequest } from './request-parser.js';
-import { trackingOf } from './tracking/tracking-commands.js';
+import { Tracking } from './tracking/tracking.js';
 
 /** What the connections of a node share. */
 export interface SharedByConnections {
@@ -317,7 +317,8 @@ export class RedisConnection implements Holder, SocketReader {
     this.shared.underWay++;
     const { database } = this.client.transaction ?? this.client;
     const words = inDatabase(database, command, args.slice(1));
-    place.onSent = trackingOf(this.client)?.onCommand(command, words);
+    const { tracking } = this.client;
+    if (tracking instanceof Tracking) place.onSent = tracking.onCommand(command, words);
     const reply = this.runOrQueue(place, command, words);
     if (reply === undefined) return;
     if (reply instanceof Promise) {

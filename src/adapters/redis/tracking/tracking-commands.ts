@@ -25,7 +25,7 @@ export async function beginTracking(client: RedisClient, args: readonly Buffer[]
   return OK;
 }
 
-export function trackingOf({ tracking }: RedisClient): Tracking | undefined {
+function trackingOf({ tracking }: RedisClient): Tracking | undefined {
   return tracking instanceof Tracking ? tracking : undefined;
 }
 
