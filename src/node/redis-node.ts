@@ -5,6 +5,7 @@ import type { PubSub } from '../adapters/pubsub/pubsub.js';
 import type { RedisNode } from '../adapters/redis/redis-client.js';
 import type { NodeScripts } from '../adapters/redis/scripts/node-scripts.js';
 import type { SlotOwners } from '../adapters/redis/slot-owners.js';
+import { Tunings } from '../adapters/redis/tunings.js';
 import type { RpcServer } from '../actors/rpc-server.js';
 import { isLoopback, parseAddress } from '../base/address.js';
 import type { NodeConfig } from './config.js';
@@ -27,6 +28,7 @@ export function describeNode(
     service,
     scripts,
     pubSub,
+    tunings: new Tunings(),
     servesUsersOnly: servesUsersOnly(config, listen),
     hangsUp: config.redisHangsUp,
     runId: randomBytes(20).toString('hex'),

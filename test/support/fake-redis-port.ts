@@ -7,6 +7,7 @@ import { NULL_LOGGER } from '../../src/base/log.js';
 import type { RpcServer } from '../../src/actors/rpc-server.js';
 import type { Access } from '../../src/service/access.js';
 import { KeyWatch } from '../../src/store/watch/key-watch.js';
+import { Tunings } from '../../src/adapters/redis/tunings.js';
 import { FakeCache } from './fake-cache.js';
 import { newPubSub } from './fake-pubsub.js';
 import { RedisSocket } from './redis-socket.js';
@@ -21,6 +22,7 @@ function describeNode(service: RpcServer, scripts: NodeScripts, owners: SlotOwne
     service,
     ...identity,
     scripts,
+    tunings: new Tunings(),
     pubSub: newPubSub(service.topology, '', scripts.engine.watch),
     evictionPolicy: 'noeviction',
     maxMemoryBytes: Infinity,

@@ -19,10 +19,22 @@ const ALL: readonly Absent[] = [
       'GEOADD GEODIST GEOHASH GEOPOS GEORADIUS GEORADIUSBYMEMBER GEORADIUSBYMEMBER_RO GEORADIUS_RO GEOSEARCH GEOSEARCHSTORE',
   },
   {
-    what: 'Bits, counts of distinct things',
+    what: 'Bits',
     why: 'they would be parts of strings; nobody has asked for them',
     told: 'commands for single bits are not there',
-    names: 'BITCOUNT BITFIELD BITFIELD_RO BITOP BITPOS GETBIT LCS PFADD PFCOUNT PFDEBUG PFMERGE PFSELFTEST SETBIT',
+    names: 'BITCOUNT BITFIELD BITFIELD_RO BITOP BITPOS GETBIT SETBIT',
+  },
+  {
+    what: 'Counts of distinct things',
+    why: 'not there yet; a set counts exactly',
+    told: 'HyperLogLog is not there yet; a set counts exactly',
+    names: 'PFADD PFCOUNT PFDEBUG PFMERGE PFSELFTEST',
+  },
+  {
+    what: 'What two strings have in common',
+    why: 'it takes as long as the product of their lengths',
+    told: 'strings are not compared here',
+    names: 'LCS',
   },
   {
     what: 'Functions',

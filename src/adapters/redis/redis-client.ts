@@ -19,6 +19,7 @@ import type { ScriptTexts } from './scripts/script-texts.js';
 import { ownParts, type SlotOwners } from './slot-owners.js';
 import type { Subject } from '../pubsub/channels.js';
 import { Subscriptions } from './subscriptions.js';
+import type { Tunings } from './tunings.js';
 
 /** Ends a wait of which nobody is told: the connection ends, so that the client asks elsewhere. */
 export const HUNG_UP: Reply = { type: 'no-array' };
@@ -52,6 +53,7 @@ export interface RedisNode {
     readonly findElsewhere: (digest: string) => Promise<Uint8Array | undefined>;
   };
   readonly pubSub: PubSub;
+  readonly tunings: Tunings;
   /** At the port for cluster clients: who owns which slots. */
   readonly owners: SlotOwners | undefined;
 }

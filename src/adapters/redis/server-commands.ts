@@ -133,10 +133,10 @@ export function serverCommands(table: ReadonlyMap<string, Command>): readonly Co
         name: 'config',
         arity: -2,
         since: '2.0.0',
-        usage: 'GET pattern [pattern ...] | SET notify-keyspace-events letters | RESETSTAT',
+        usage: 'GET pattern [pattern ...] | SET name value [name value ...] | RESETSTAT',
       },
       summary:
-        'Settings that clients ask for; all but one are changed where the node is started. RESETSTAT has INFO count anew',
+        'Settings that clients ask for; they are changed where the node is started, but for `notify-keyspace-events`. Those for packing, like `hash-max-listpack-entries`, are taken and have no effect. RESETSTAT has INFO count anew',
       goesAlone: true,
       run: config,
     },

@@ -43,7 +43,18 @@ export const OURS: Scripts = {
   ],
   'settings are not changed from here': [
     ['CONFIG SET maxmemory 1', '-ERR CONFIG SET failed - settings are those that the node was started with'],
+    ['CONFIG SET timeout 0', '+OK'],
     ['FUNCTION LIST', '-ERR functions are not supported'],
+  ],
+  'settings for packing are taken, under both names, all or none': [
+    ['CONFIG SET zset-max-ziplist-entries 0 stream-node-max-bytes 8kb', '+OK'],
+    ['CONFIG GET zset-max-listpack-entries', '*2 $25 zset-max-listpack-entries $1 0'],
+    [
+      'CONFIG SET stream-node-max-bytes 1 list-compress-depth -1',
+      "-ERR CONFIG SET failed (possibly related to argument 'list-compress-depth') - argument must be a whole number from 0 on",
+    ],
+    ['CONFIG GET stream-node-max-bytes', '*2 $21 stream-node-max-bytes $4 8192'],
+    ['CONFIG SET list-compress-depth', "-ERR wrong number of arguments for 'config|set' command"],
   ],
   'memory is that of the record of a key': [
     ['SET k v', '+OK'],

@@ -1,0 +1,66 @@
+/**
+ * Settings by which Redis chooses how to pack collections. Set-up scripts and test suites change them before they begin, and end if they cannot. The
+ * store has one form for all sizes, so they are checked, kept until the node ends, and told back; nothing else depends on them.
+ */
+
+interface Tuning {
+  readonly atFirst: number;
+  readonly least: number;
+}
+
+/** As Redis 7.0 begins. */
+const TUNINGS: ReadonlyMap<string, Tuning> = new Map([
+  ['hash-max-listpack-entries', { atFirst: 512, least: 0 }],
+  ['hash-max-listpack-value', { atFirst: 64, least: 0 }],
+  ['set-max-intset-entries', { atFirst: 512, least: 0 }],
+  ['zset-max-listpack-entries', { atFirst: 128, least: 0 }],
+  ['zset-max-listpack-value', { atFirst: 64, least: 0 }],
+  ['list-max-listpack-size', { atFirst: -2, least: -(2 ** 31) }],
+  ['list-compress-depth', { atFirst: 0, least: 0 }],
+  ['stream-node-max-bytes', { atFirst: 4096, least: 0 }],
+  ['stream-node-max-entries', { atFirst: 100, least: 0 }],
+]);
+
+const UNITS: Readonly<Partial<Record<string, number>>> = {
+  ...{ '': 1, b: 1, k: 1e3, m: 1e6, g: 1e9 },
+  ...{ kb: 2 ** 10, mb: 2 ** 20, gb: 2 ** 30 },
+};
+
+/** Before Redis 7 a listpack was a ziplist, and both names are in use. */
+const currentName = (name: string): string => name.replace('ziplist', 'listpack');
+
+export function isTuning(name: string): boolean {
+  return TUNINGS.has(currentName(name));
+}
+
+export class Tunings {
+  private readonly values = new Map([...TUNINGS].map(([name, { atFirst }]) => [name, atFirst]));
+
+  /** Under all of their names. */
+  get all(): Readonly<Record<string, string>> {
+    const all: Record<string, string> = {};
+    for (const [name, value] of this.values) all[name] = all[name.replace('listpack', 'ziplist')] = String(value);
+    return all;
+  }
+
+  /** All of them or none. @param changes of tunings, names in lower case. @returns why it is none */
+  change(changes: readonly (readonly [name: string, text: string])[]): Refusal | undefined {
+    for (const [name, text] of changes) {
+      const { least = 0 } = TUNINGS.get(currentName(name)) ?? {};
+      if (!(numberIn(text) >= least)) return { name, problem: `argument must be a whole number from ${least} on` };
+    }
+    for (const [name, text] of changes) this.values.set(currentName(name), numberIn(text));
+    return undefined;
+  }
+}
+
+export interface Refusal {
+  readonly name: string;
+  readonly problem: string;
+}
+
+/** NaN: there is none. */
+function numberIn(text: string): number {
+  const [, digits, unit = ''] = /^(-?\d{1,12})([a-z]*)$/.exec(text.toLowerCase()) ?? [];
+  return Number(digits) * (UNITS[unit] ?? NaN);
+}
