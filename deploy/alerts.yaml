@@ -34,7 +34,7 @@ groups:
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: 'the cluster has begun empty, or a loss was declared ({{ $labels.loss }})'
+          summary: 'the cluster has begun empty, has gone back to its disks, or a loss was declared ({{ $labels.loss }})'
           runbook: docs/alerts.md#dcachelossnotacknowledged
       - alert: DcacheRequestsFail
         expr: >-
@@ -73,8 +73,15 @@ groups:
         expr: dcache_disk_bytes{of="needed"} > ignoring(of) dcache_disk_bytes{of="free"}
         labels: { severity: warning }
         annotations:
-          summary: '{{ $labels.instance }} has no room to write its values when it is stopped'
+          summary: '{{ $labels.instance }} has no room to write its values'
           runbook: docs/alerts.md#dcachedisktoosmall
+      - alert: DcacheValuesNotOnDisk
+        expr: dcache_unsaved_groups > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.instance }} has values that a power cut would take from it'
+          runbook: docs/alerts.md#dcachevaluesnotondisk
       - alert: DcacheDamagedShards
         expr: increase(dcache_scrubbed_shards_total{finding="unmended"}[1h]) > 0
         labels: { severity: warning }

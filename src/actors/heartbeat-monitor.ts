@@ -228,6 +228,7 @@ function inShort(command: MapCommand): LogFields {
         emptied: command.beginners.map(({ nodeId }) => nodeId).join(' '),
       };
     case 'resume':
+    case 'undo':
       return {
         change: command.type,
         group: command.group,

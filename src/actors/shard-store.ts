@@ -20,6 +20,7 @@ import {
   type GroupMember,
   type PartitionName,
 } from '../cluster/cluster-map.js';
+import { RESUME_CLUSTER_VERSION } from '../cluster/cluster-version.js';
 import { DEFAULT_ECC_TIMINGS } from '../cluster/ecc-timings.js';
 import { placesOf } from '../cluster/places.js';
 import type { ClusterView } from '../cluster/view.js';
@@ -39,6 +40,7 @@ import { LeaseReader } from './control/lease-memory.js';
 import type { DataPlane, DataStats, EccMemory, EccReport, ScrubRun } from './data/data-plane.js';
 import type { PendingRequest } from './data/request-router.js';
 import { Reporter, reportOf, statsOf } from './ecc/data-report.js';
+import { Checkpoints, type DiskParts } from './ecc/disk/checkpoints.js';
 import { EccRouter } from './ecc/ecc-router.js';
 import { Inheritance } from './ecc/inheritance.js';
 import { Leave } from './ecc/leave.js';
@@ -78,6 +80,9 @@ export class ShardStore implements DataPlane, DataLinkHandler {
   /** For values that are on their way out. */
   private readonly slab = new ByteSlab();
   private readonly inheritance: Inheritance;
+  readonly checkpoints: Checkpoints | undefined;
+  /** Of the map that groups are given. */
+  private newestIndex = 0;
   private halting = false;
   private stopped = false;
   private hasFailed = false;
@@ -110,6 +115,7 @@ export class ShardStore implements DataPlane, DataLinkHandler {
       stores: () => this.stores,
       submit: (requests, onTaken) => parts.submit(requests, onTaken),
     });
+    this.checkpoints = parts.disk && this.newCheckpoints(parts.disk);
     this.leaving = new Leave(self, scheduler);
     this.ticks = new Ticks({
       scheduler,
@@ -197,6 +203,7 @@ export class ShardStore implements DataPlane, DataLinkHandler {
     this.ticks.stop();
     this.compression.stop();
     this.mapLog.stop();
+    this.checkpoints?.stop();
     this.groups?.stop();
     this.router.stop();
   }
@@ -366,6 +373,8 @@ export class ShardStore implements DataPlane, DataLinkHandler {
   private onMap(index: number, map: ClusterMap): void {
     const hasChanged = map !== this.map;
     this.newestMap = map;
+    this.newestIndex = index;
+    this.checkpoints?.takeSetting();
     this.troubles.onMap(map);
     if (hasChanged) {
       this.memory?.onPlaces(placesOf(map, this.parts.self.nodeId));
@@ -377,6 +386,7 @@ export class ShardStore implements DataPlane, DataLinkHandler {
     // What this node has led until now may need what is dropped since.
     this.compression.onApplied(index);
     this.lease.onMapApplied(index);
+    if (hasChanged) this.checkpoints?.step();
     if (hasChanged) {
       this.connectPeers();
       this.router.onMap(map);
@@ -394,6 +404,7 @@ export class ShardStore implements DataPlane, DataLinkHandler {
     const { self, wallMs, memoryRules, scrubIntervalMs, rebuildDelayMs, logger, metrics, newReplica } = this.parts;
     const { k, m } = this.map;
     const { codec, pool } = this.parts.openCoding(k, m);
+    this.checkpoints?.takeSetting();
     const shape = { k, m, layout: this.parts.layout ?? STANDARD_LAYOUT, places: placesOf(this.map, self.nodeId) };
     const memory = new NodeMemory(this.inheritance.pool, memoryRules, shape);
     this.memory = memory;
@@ -409,6 +420,9 @@ export class ShardStore implements DataPlane, DataLinkHandler {
       watch: this.parts.watch,
       ...(newReplica === undefined ? {} : { newReplica }),
       inheritance: this.inheritance,
+      checkpoints: this.checkpoints,
+      diskTrouble: () => this.diskTrouble,
+      onOldDisk: (group) => this.onOldDisk(group),
       pool,
       links: { send: (to, message) => this.links?.send(to, message) },
       lease: this.lease,
@@ -429,6 +443,41 @@ export class ShardStore implements DataPlane, DataLinkHandler {
       onHandedOver: () => this.report(),
     });
     this.groups.onMap(this.map, this.appliedIndex);
+  }
+
+  private newCheckpoints(disk: DiskParts): Checkpoints {
+    const { self, code, scheduler, logger } = this.parts;
+    return new Checkpoints({
+      ...{ ...disk, self, m: code.m, logger },
+      scheduler: guardedScheduler(scheduler, (task) => this.guarded(task)),
+      place: () => {
+        const clusterId = this.currentView?.clusterId;
+        return clusterId === undefined ? undefined : { clusterId, mapIndex: this.newestIndex };
+      },
+      isTold: () => (this.currentView?.clusterVersion ?? 0) >= RESUME_CLUSTER_VERSION,
+      isUpToDate: () => this.inheritance.isSettled && this.lease.leftMs > 0,
+      isDecided: (group) => !this.inheritance.isOpen(group),
+      heldBytes: () => this.memory?.heldBytes ?? 0,
+      replica: (group) => this.groups?.replica(group),
+      onProgress: (group) => this.guarded(() => this.groups?.onDiskProgress(group)),
+      onNews: () => this.guarded(() => this.report()),
+    });
+  }
+
+  private get diskTrouble(): DcacheError | undefined {
+    if (this.checkpoints?.isStuck !== true) return undefined;
+    const what = `${this.parts.self.nodeId} cannot write to its disk (${this.checkpoints.failure}); nothing is done`;
+    return new DcacheError('DISK_FULL', `${what}: mend that, or do without it: dcache cluster persist stop`);
+  }
+
+  /** Its next process learns. */
+  private onOldDisk(group: number): void {
+    if (this.stopped) return;
+    const what = `what this node has read of group ${group} from its disk is less than it had acknowledged`;
+    const why = 'an older copy of its folder was put back, or its disk loses what it has flushed';
+    const error = new DcacheError('DATA_CORRUPT', `${what}: ${why}; start it again, and it refills from its peers`);
+    this.stopped = this.hasFailed = true;
+    void Promise.resolve(this.checkpoints?.disown()).then(() => this.fail(error));
   }
 
   private connectPeers(): void {
@@ -476,11 +525,13 @@ export class ShardStore implements DataPlane, DataLinkHandler {
     this.report();
     this.maybeHaveLeft();
     this.groups?.upkeep();
+    this.checkpoints?.step();
     if (this.memory?.isShort === true) this.groups?.giveBackKept();
     this.router.forgetSettled();
   }
 
   private report(): void {
+    if (this.checkpoints?.isNamed === false) return;
     const nowMs = this.parts.scheduler.nowMs();
     const { appliedIndex: mapIndex, freeBytes, mostPlaces } = this;
     this.watchRefill(nowMs);
@@ -488,7 +539,8 @@ export class ShardStore implements DataPlane, DataLinkHandler {
     const damaged = this.groups?.damaged ?? [];
     const { loads } = this.meter;
     const packedFrom = this.groups?.packedFrom ?? 0;
-    const life = { leaving: this.leaving.isLeaving, halting: this.halting, resumes: this.inheritance.lives };
+    const leaving = this.leaving.isLeaving || this.checkpoints?.isStuck === true;
+    const life = { leaving, halting: this.halting, resumes: this.inheritance.lives };
     const node = { mapIndex, packedFrom, freeBytes, mostPlaces, loads, refillPaused, damaged, ...life };
     this.reporter.onReport(reportOf(this.groups?.reporting ?? [], node, nowMs), nowMs);
   }

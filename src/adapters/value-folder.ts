@@ -1,43 +1,56 @@
 /**
- * The folder in which a node of ecc mode leaves its values when it is stopped: a file for each group (replication/image-codec.ts), which only its
- * owner may read. A file has its name only once it is whole and flushed, so a stop that is cut short leaves the groups that were done.
+ * The folder in which a node of ecc mode has its values: an image of each group (replication/image-codec.ts) and the files of its journal
+ * (replication/journal-codec.ts), which only its owner may read. An image has its name only once it is whole and flushed, so a stop that is cut short
+ * leaves the groups that were done.
  */
-import { closeSync, fstatSync, openSync, readSync } from 'node:fs';
-import { mkdir, open, readdir, rename, rm, statfs, type FileHandle } from 'node:fs/promises';
+import { closeSync, constants, fdatasyncSync, fstatSync, openSync, readSync } from 'node:fs';
+import { mkdir, open, readdir, rename, rm, stat, statfs, type FileHandle } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
+import type { ValueDisk } from '../actors/ecc/disk/value-disk.js';
 import type { ImageSource } from '../replication/image-codec.js';
-import { syncFolder } from './durable-folder.js';
 
-const NAME = /^group-(\d+)$/;
 const UNFINISHED = 'unfinished';
-/** Pieces of one call to the system, or steps of one turn: some MiB. */
+/** Steps of one turn: some MiB. */
 const AT_ONCE = 32;
+/** Of one call to the system. */
+const BATCH_BYTES = 2 * 1024 * 1024;
+/** So much of an image is flushed at a time: the journal's flushes wait behind whatever the file system has to write. */
+const UNFLUSHED_BYTES = 8 * BATCH_BYTES;
+/** Where there is such a flag, a write and its flush are one call to the threads that do them. */
+const FLUSHED = (constants as Partial<typeof constants>).O_DSYNC;
 
-export class ValueFolder {
+interface OpenJournal {
+  readonly number: number;
+  readonly file: FileHandle;
+}
+
+export class ValueFolder implements ValueDisk {
   readonly path: string;
+  /** The last thing that was asked of the journal, and of the image of each group. */
+  private readonly lines = new Map<number | 'journal', Promise<unknown>>();
+  private journal: OpenJournal | undefined;
 
   constructor(dataFolder: string) {
     this.path = join(dataFolder, 'values');
   }
 
-  /** Of which there are files, ascending. */
-  async groups(): Promise<readonly number[]> {
-    const names = await readdir(this.path).catch((error: unknown) => {
-      // What is wrong with the data folder itself is told by whoever opens the log.
-      if (hasCode(error, 'ENOENT') || hasCode(error, 'ENOTDIR')) return [];
-      throw error;
-    });
-    return names
-      .flatMap((name) => NAME.exec(name)?.[1] ?? [])
-      .map(Number)
-      .sort((a, b) => a - b);
+  /** Of which there are images, ascending. */
+  groups(): Promise<readonly number[]> {
+    return this.numbersOf('group');
+  }
+
+  /** Ascending. */
+  journalFiles(): Promise<readonly number[]> {
+    return this.numbersOf('journal');
   }
 
   /** @param decode yields where others may have a turn */
-  async read<Result>(group: number, decode: (source: ImageSource) => Generator<void, Result>): Promise<Result> {
-    const fd = openSync(this.fileOf(group), 'r');
+  async read<Result>(path: string, decode: (source: ImageSource) => Generator<void, Result>): Promise<Result> {
+    const fd = openSync(path, 'r');
     try {
+      // A process that was killed may have left more in the system's memory than a power cut would.
+      if (FLUSHED !== undefined) fdatasyncSync(fd);
       const steps = decode(new FileSource(fd));
       for (let count = 1; ; count++) {
         const step = steps.next();
@@ -49,49 +62,166 @@ export class ValueFolder {
     }
   }
 
-  /** Where it rejects, the file of the group is what it was, and no room stays taken. */
-  async write(group: number, pieces: Iterable<Uint8Array>, onWritten: (bytes: number) => void): Promise<void> {
-    await mkdir(this.path, { recursive: true, mode: 0o700 });
-    const unfinished = join(this.path, UNFINISHED);
-    const file = await open(unfinished, 'w', 0o600);
-    try {
-      const batch: Uint8Array[] = [];
-      for (const piece of pieces) if (batch.push(piece) === AT_ONCE) onWritten(await writeAll(file, batch.splice(0)));
-      onWritten(await writeAll(file, batch));
-      await file.datasync();
-      await rename(unfinished, this.fileOf(group));
-    } finally {
-      await file.close();
-      await this.removeUnfinished();
-    }
-    syncFolder(this.path);
-    syncFolder(dirname(this.path));
+  writeJournal(number: number, offset: number, frame: Uint8Array): Promise<void> {
+    return this.inLine('journal', async () => {
+      const { file } = this.journal?.number === number ? this.journal : await this.openJournal(number);
+      await writeAll(file, frame, offset);
+      if (FLUSHED === undefined) await file.datasync();
+    });
   }
 
-  remove(group: number): Promise<void> {
-    return rm(this.fileOf(group), { force: true });
+  removeJournal(number: number): Promise<void> {
+    const remove = async (): Promise<void> => {
+      await rm(this.journalOf(number), { force: true });
+      await this.flushNames();
+    };
+    // Nothing is written to an old file, and no flush has to wait until it is gone.
+    if (number < (this.journal?.number ?? 0)) return remove();
+    return this.inLine('journal', () => this.closeJournal().then(remove));
   }
 
-  removeUnfinished(): Promise<void> {
-    return rm(join(this.path, UNFINISHED), { force: true });
+  /** Where it rejects, no room stays taken. */
+  writeImage(group: number, pieces: Iterable<Uint8Array>, onWritten?: (bytes: number) => void): Promise<void> {
+    return this.inLine(group, async () => {
+      await this.make();
+      const file = await open(this.unfinishedOf(group), 'w', 0o600);
+      try {
+        let [written, flushed] = [0, 0];
+        for (const batch of batchesOf(pieces)) {
+          await writeAll(file, batch, written);
+          written += batch.length;
+          onWritten?.(batch.length);
+          if (written - flushed < UNFLUSHED_BYTES) continue;
+          await file.datasync();
+          flushed = written;
+        }
+        await file.datasync();
+      } catch (error) {
+        await rm(this.unfinishedOf(group), { force: true });
+        throw error;
+      } finally {
+        await file.close();
+      }
+    });
   }
 
-  async freeBytes(): Promise<number> {
+  nameImage(group: number): Promise<void> {
+    return this.inLine(group, async () => {
+      await rename(this.unfinishedOf(group), this.imageOf(group));
+      await this.flushNames();
+    });
+  }
+
+  removeImage(group: number): Promise<void> {
+    return this.inLine(group, async () => {
+      await rm(this.imageOf(group), { force: true });
+      await rm(this.unfinishedOf(group), { force: true });
+    });
+  }
+
+  async removeUnfinished(): Promise<void> {
+    for (const group of await this.numbersOf(UNFINISHED)) await rm(this.unfinishedOf(group), { force: true });
+  }
+
+  /** When all is done that was asked, in whatever way. */
+  async close(): Promise<void> {
+    await Promise.all(this.lines.values());
+    await this.closeJournal();
+  }
+
+  /** What is free on its disk, and what its own files take. */
+  async roomBytes(): Promise<number> {
     const { bavail, bsize } = await statfs(dirname(this.path));
-    return Math.min(Number.MAX_SAFE_INTEGER, bavail * bsize);
+    const paths = [
+      ...(await this.groups()).map((group) => this.imageOf(group)),
+      ...(await this.journalFiles()).map((number) => this.journalOf(number)),
+    ];
+    // One may have gone meanwhile.
+    const files = await Promise.allSettled(paths.map((path) => stat(path)));
+    const own = files.reduce((sum, file) => sum + (file.status === 'fulfilled' ? file.value.size : 0), 0);
+    return Math.min(Number.MAX_SAFE_INTEGER, bavail * bsize + own);
   }
 
-  fileOf(group: number): string {
+  imageOf(group: number): string {
     return join(this.path, `group-${group}`);
+  }
+
+  journalOf(number: number): string {
+    return join(this.path, `journal-${number}`);
+  }
+
+  private unfinishedOf(group: number): string {
+    return join(this.path, `${UNFINISHED}-${group}`);
+  }
+
+  private async numbersOf(kind: string): Promise<readonly number[]> {
+    const names = await readdir(this.path).catch((error: unknown) => {
+      // What is wrong with the data folder itself is told by whoever opens the log.
+      if (hasCode(error, 'ENOENT') || hasCode(error, 'ENOTDIR')) return [];
+      throw error;
+    });
+    return names
+      .flatMap((name) => new RegExp(`^${kind}-(\\d+)$`).exec(name)?.[1] ?? [])
+      .map(Number)
+      .sort((a, b) => a - b);
+  }
+
+  private inLine(line: number | 'journal', work: () => Promise<void>): Promise<void> {
+    const done = (this.lines.get(line) ?? Promise.resolve()).then(work);
+    // Whoever has asked hears of a failure; the next one is tried all the same.
+    this.lines.set(line, Promise.allSettled([done]));
+    return done;
+  }
+
+  private async openJournal(number: number): Promise<OpenJournal> {
+    await this.closeJournal();
+    await this.make();
+    const file = await open(this.journalOf(number), constants.O_WRONLY | constants.O_CREAT | (FLUSHED ?? 0), 0o600);
+    await this.flushNames().catch(async (error: unknown) => {
+      await file.close();
+      throw error;
+    });
+    return (this.journal = { number, file });
+  }
+
+  private async closeJournal(): Promise<void> {
+    const { journal } = this;
+    this.journal = undefined;
+    await journal?.file.close();
+  }
+
+  private async make(): Promise<void> {
+    const made = await mkdir(this.path, { recursive: true, mode: 0o700 });
+    if (made !== undefined) await this.flushNames(dirname(this.path));
+  }
+
+  private async flushNames(path = this.path): Promise<void> {
+    const folder = await open(path, 'r');
+    await folder.sync().finally(() => folder.close());
   }
 }
 
-async function writeAll(file: FileHandle, pieces: Uint8Array[]): Promise<number> {
-  const bytes = pieces.reduce((sum, { length }) => sum + length, 0);
-  const { bytesWritten } = await file.writev(pieces);
-  // A disk that fills takes a part, and says why only when it is given the rest.
-  if (bytesWritten < bytes) await file.writeFile(Buffer.concat(pieces).subarray(bytesWritten));
-  return bytes;
+/** Copies of the pieces, each borrowed until the next is asked for. After many that are empty comes an empty one, so that others get a turn. */
+function* batchesOf(pieces: Iterable<Uint8Array>): Generator<Uint8Array, void> {
+  let batch = new Uint8Array(2 * BATCH_BYTES);
+  let [length, count] = [0, 0];
+  for (const piece of pieces) {
+    if (length + piece.length > batch.length) batch = Buffer.concat([batch.subarray(0, length)], length + piece.length);
+    batch.set(piece, length);
+    length += piece.length;
+    if (length < BATCH_BYTES && (piece.length > 0 || ++count < AT_ONCE)) continue;
+    yield batch.subarray(0, length);
+    [length, count] = [0, 0];
+  }
+  yield batch.subarray(0, length);
+}
+
+/** A disk that fills takes a part, and says why only when it is given the rest. */
+async function writeAll(file: FileHandle, bytes: Uint8Array, offset: number): Promise<void> {
+  if (bytes.length === 0) await nextTurn();
+  for (let done = 0; done < bytes.length;) {
+    done += (await file.write(bytes, done, bytes.length - done, offset + done)).bytesWritten;
+  }
 }
 
 class FileSource implements ImageSource {

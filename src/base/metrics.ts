@@ -146,8 +146,14 @@ export const METRICS = {
   disk: {
     type: 'gauge',
     name: 'dcache_disk_bytes',
-    help: 'Room on its disk that a node of ecc mode needs for its values when it is stopped (needed), and that it has (free).',
+    help: 'Room on its disk that a node of ecc mode needs for its values (needed), that it has for them (free), and that its journal takes (journal).',
     labels: ['of'],
+  },
+  unsavedGroups: {
+    type: 'gauge',
+    name: 'dcache_unsaved_groups',
+    help: 'With --persist everysec or always: groups that this node is in sync in, and that its disk does not have.',
+    labels: [],
   },
   candidateBytes: {
     type: 'gauge',
@@ -215,7 +221,7 @@ export const METRICS = {
   lossUnacknowledged: {
     type: 'gauge',
     name: 'dcache_loss_unacknowledged_groups',
-    help: 'Groups whose last loss nobody has acknowledged, by declared (data were given up) or began-empty (cold start).',
+    help: 'Groups whose last loss nobody has acknowledged, by declared (data were given up), began-empty (cold start) or undone (back to what disks had).',
     labels: ['loss'],
   },
   partitionsLed: {

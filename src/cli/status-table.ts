@@ -5,9 +5,11 @@ import {
   obstacles,
   MORE_DISK,
   recoveryLines,
-  smallDisks,
+  diskTroubles,
   savingSentence,
   summary,
+  TAKE_NOTE,
+  undoneSentence,
   versionSentence,
   waitingPlaces,
 } from '../service/status/sentences.js';
@@ -23,8 +25,10 @@ const FIRST = ['node', 'role', 'keys', 'bytes', 'uptime', 'pid', 'client'];
 export function statusTable(report: ClusterReport, room = Infinity): string {
   const { nodes, map } = report;
   const table = map === undefined ? fittingTable(COLUMNS, nodes.map(row), FIRST, room) : eccTable(nodes, map, room);
-  const disks = smallDisks(report).map((lack) => `${lack}; ${MORE_DISK}`);
+  const disks = diskTroubles(report).map((lack) => `${lack}; ${MORE_DISK}`);
   const lines = [...obstacles(report), ...recoveryLines(nodes), ...waitingPlaces(report), ...disks];
+  const undone = undoneSentence(report);
+  if (undone !== undefined) lines.push(`${undone}; ${TAKE_NOTE}`);
   const paragraphs = [table, lines.join('\n'), summary(report), savingSentence(report), versionSentence(report)];
   return paragraphs.filter((paragraph) => paragraph !== '').join('\n\n');
 }

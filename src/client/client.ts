@@ -118,7 +118,7 @@ export class DcacheClient<V = string, Json = IfAnyJson<V>> {
 
   /**
    * Calls `listener` when the cluster has lost data: a loss was declared after more nodes than the code can bear had lost what they held, or all
-   * nodes were started anew. From then on keys may be missing that were never deleted. Told while the client is connected, that is
+   * nodes were started anew, or went back to what their disks had. From then on keys may be missing that were never deleted, or be older. Told while the client is connected, that is
    * from its first request on; a loss from before is not.
    */
   on(event: 'loss', listener: (loss: LossEvent) => void): this {

@@ -13,7 +13,6 @@ import {
   type GroupMember,
   inSyncMember,
   type JoiningMember,
-  LOSS_NOTICES,
   type LossNotice,
   neededMembers,
   placeOf,
@@ -47,6 +46,8 @@ export function applyMapCommand(map: ClusterMap, command: MapCommand, raftIndex:
       return changeGroup(map, command, (group) => renew(group, command, map.k));
     case 'resume':
       return changeGroup(map, command, (group) => resume(group, command, map.k));
+    case 'undo':
+      return changeGroup(map, command, (group) => undo(group, command, map.k));
     case 'join':
       return changeGroup(map, command, (group) => join(group, command, raftIndex));
     case 'begin-move':
@@ -129,6 +130,22 @@ function resume(group: Group, { epoch, successions }: CommandOf<'resume'>, k: nu
     return { nodeId, incarnation: successions.find(({ member }) => member.nodeId === nodeId)?.heir ?? incarnation };
   });
   return reconfigure(group, k, { inSync });
+}
+
+function undo(group: Group, { epoch, successions }: CommandOf<'undo'>, k: number): Group {
+  const isOfAnotherEpoch = epoch !== group.epoch;
+  if (isOfAnotherEpoch) return group;
+  const namesAStranger = !successions.every(({ member }) => group.inSync.some((other) => sameMember(other, member)));
+  if (namesAStranger || repeats(successions.map(({ member }) => member.nodeId))) return group;
+  const areTooFew = successions.length < neededMembers(group, k);
+  if (areTooFew) return group;
+  return reconfigure(group, k, {
+    inSync: successions.map(({ member, heir }) => ({ nodeId: member.nodeId, incarnation: heir })),
+    joining: [],
+    lossGeneration: group.lossGeneration + 1,
+    loss: graver(group.loss, 'undone'),
+    undone: (group.undone ?? 0) + 1,
+  });
 }
 
 function join(group: Group, { epoch, member, replaces }: CommandOf<'join'>, raftIndex: number): Group {
@@ -315,7 +332,8 @@ function acknowledgeLoss(group: Group, { lossGeneration }: CommandOf<'acknowledg
 }
 
 function graver(a: LossNotice, b: LossNotice): LossNotice {
-  return LOSS_NOTICES.indexOf(a) > LOSS_NOTICES.indexOf(b) ? a : b;
+  const ascending: readonly LossNotice[] = ['none', 'undone', 'began-empty', 'declared'];
+  return ascending.indexOf(a) > ascending.indexOf(b) ? a : b;
 }
 
 function filled(k: number, index: number): readonly number[] {

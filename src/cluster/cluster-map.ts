@@ -45,13 +45,16 @@ export interface Group {
   readonly logStarts: readonly number[];
   /** No log of the group goes to this index; raised ahead of every log that nears it, never lowered. Above all logStarts. */
   readonly versionFloor: number;
+  /** How often it has gone back to what its disks had (I32); left out: never. */
+  readonly undone?: number;
 }
 
 /**
  * `none`: all is acknowledged. `began-empty`: every process that held data of the group was gone, and it began anew (cold start).
- * `declared`: a person, or --on-loss reset, gave up what too few survivors could tell. The graver one stands until acknowledged.
+ * `declared`: a person, or --on-loss reset, gave up what too few survivors could tell. `undone`: more than m processes ended at once, and the group went
+ * back to what they had flushed. The graver one stands until acknowledged. Their places here are on disk.
  */
-export const LOSS_NOTICES = ['none', 'began-empty', 'declared'] as const;
+export const LOSS_NOTICES = ['none', 'began-empty', 'declared', 'undone'] as const;
 export type LossNotice = (typeof LOSS_NOTICES)[number];
 
 export interface ClusterMap {

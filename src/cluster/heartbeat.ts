@@ -34,6 +34,10 @@ export interface PlaceLoad {
 export interface SavedLife {
   readonly group: number;
   readonly incarnation: number;
+  /** From a journal; else from what that life wrote when it was stopped. */
+  readonly isJournaled: boolean;
+  /** But for what it acknowledged last: it has no heir, and counts only where the group goes back to its disks. */
+  readonly isPartial: boolean;
 }
 
 /** The main thread's part of a heartbeat: renewed every few milliseconds and whenever something in it changes. */

@@ -29,6 +29,7 @@ import {
   leaseIsOver,
   lives,
   type Observations,
+  readerOfJournal,
 } from './observations.js';
 
 /** What declaring a loss would do to one data position. */
@@ -70,7 +71,18 @@ export function troubleOf(group: Group, k: number, observed: Observations): Grou
   if (group.inSync.length - down.length >= needed) return undefined;
   const over = down.filter((member) => !mayReturn(observed, group, member)).map(({ nodeId }) => nodeId);
   const silent = down.filter((member) => mayReturn(observed, group, member)).map(({ nodeId }) => nodeId);
-  return { group: group.id, epoch: group.epoch, over, silent, isLost: group.inSync.length - over.length < needed };
+  const isLost = group.inSync.length - over.length < needed && !isUndoDue(group, k, observed);
+  return { group: group.id, epoch: group.epoch, over, silent, isLost };
+}
+
+/** I32: too few members are up or may return, and enough of their journals have been read. */
+export function isUndoDue(group: Group, k: number, observed: Observations): boolean {
+  const needed = neededMembers(group, k);
+  const count = (holds: (member: GroupMember) => boolean): number => group.inSync.filter(holds).length;
+  return (
+    count((member) => readerOfJournal(observed, group, member) !== undefined) >= needed &&
+    count((member) => mayReturn(observed, group, member)) < needed
+  );
 }
 
 /** Undefined unless the group is lost, damaged included. */

@@ -8,6 +8,7 @@
  *   acting  := 0 (nobody) or position of the acting node + 1
  *   loss    := place in LOSS_NOTICES
  * A map is written in format 1 unless a place moves, which happens from cluster version 2 on: releases before that know no other.
+ * Format 3, from version 5 on, is format 2 with `undone` behind each group, and is written once there is any.
  *
  *   command := ENTRY_KIND.map format(1 byte) kind(1 byte) fields in the order of map-commands.ts
  */
@@ -38,6 +39,7 @@ import type { AttributedDeclaration, MapCommand } from './map-commands.js';
 
 const FORMAT = 1;
 const FORMAT_WITH_MOVES = 2;
+const FORMAT_WITH_UNDONE = 3;
 const KIND = {
   'create-groups': 1,
   remove: 2,
@@ -52,24 +54,34 @@ const KIND = {
   'replace-holder': 26,
   'begin-move': 27,
   resume: 28,
+  undo: 29,
 } as const;
 
 export function encodeMap(map: ClusterMap): Uint8Array<ArrayBuffer> {
   const hasMoves = map.groups.some(({ joining }) => joining.some(({ takes }) => takes !== undefined));
-  const writer = new ByteWriter().uint8(hasMoves ? FORMAT_WITH_MOVES : FORMAT);
+  const hasUndone = map.groups.some(({ undone }) => undone !== undefined);
+  const format = hasUndone ? FORMAT_WITH_UNDONE : hasMoves ? FORMAT_WITH_MOVES : FORMAT;
+  const writer = new ByteWriter().uint8(format);
   writer.varint(map.k).varint(map.m);
-  writeList(writer, map.groups, (group) => writeGroup(writer, group, hasMoves));
+  writeList(writer, map.groups, (group) => {
+    writeGroup(writer, group, format !== FORMAT);
+    if (hasUndone) writer.varint(group.undone ?? 0);
+  });
   return writer.finish();
 }
 
 /** Throws MalformedBytes. */
 export function decodeMap(bytes: Uint8Array): ClusterMap {
   const reader = new ByteReader(bytes);
-  const format = readFormat(reader, 'cluster map', FORMAT, FORMAT_WITH_MOVES);
+  const format = readFormat(reader, 'cluster map', FORMAT, FORMAT_WITH_UNDONE);
   const k = reader.varint();
   const m = reader.varint();
   let id = 0;
-  const groups = readList(reader, () => readGroup(reader, id++, format === FORMAT_WITH_MOVES));
+  const groups = readList(reader, () => {
+    const group = readGroup(reader, id++, format !== FORMAT);
+    const undone = format === FORMAT_WITH_UNDONE ? reader.varint() : 0;
+    return undone === 0 ? group : { ...group, undone };
+  });
   reader.end();
   return { k, m, groups };
 }
@@ -157,6 +169,7 @@ function writeCommand(writer: ByteWriter, command: MapCommand): void {
       writer.varint(command.group).varint(command.epoch);
       return;
     case 'resume':
+    case 'undo':
       writer.varint(command.group).varint(command.epoch);
       return writeList(writer, command.successions, ({ member, heir }) => {
         writeMember(writer, member);
@@ -221,8 +234,9 @@ function readCommand(reader: ByteReader): MapCommand {
     case KIND.renew:
       return { type: 'renew', group: group(), epoch: epoch() };
     case KIND.resume:
+    case KIND.undo:
       return {
-        type: 'resume',
+        type: kind === KIND.undo ? 'undo' : 'resume',
         group: group(),
         epoch: epoch(),
         successions: readList(reader, () => ({ member: readMember(reader), heir: readIncarnation(reader) })),

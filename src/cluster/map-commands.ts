@@ -102,6 +102,16 @@ export type MapCommand =
       readonly successions: readonly Succession[];
     }
   /**
+   * I32: heirs whose journals lack the last moments are the only ones in sync, with lossGeneration + 1. Whoever else was is out, alive or not.
+   * From cluster version 5 on.
+   */
+  | {
+      readonly type: 'undo';
+      readonly group: number;
+      readonly epoch: number;
+      readonly successions: readonly Succession[];
+    }
+  /**
    * A loss is declared: too few of those in sync can come back for anything to be rebuilt from them, or, with all of them among the
    * `survivors`, something that they hold is damaged beyond that. A new epoch with
    * lossGeneration + 1, in which `survivors` stay with what they hold. The others are out, and whoever was learning begins again. A

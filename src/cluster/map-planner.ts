@@ -24,11 +24,12 @@ import { completeLearners, isBroken } from './complete-learners.js';
 import { defaultGroups, sortedNodeIds } from './default-layout.js';
 import type { LetGoRequest } from './lease-ledger.js';
 import { hasBrokenLink, linkVictim } from './link-trouble.js';
-import { planAcceptLoss, planAcknowledgement } from './loss-plan.js';
+import { isUndoDue, planAcceptLoss, planAcknowledgement } from './loss-plan.js';
 import { type MapCommand, SPARED } from './map-commands.js';
 import { planMove, withMovesMade } from './move-plan.js';
 import {
   hasLetGo,
+  hasOutlived,
   heirOf,
   isAlive,
   isGone,
@@ -36,6 +37,7 @@ import {
   isSucceededBy,
   isTakenOut,
   leaseIsOver,
+  lives,
   mayLeave,
   primaryRoles,
   remains,
@@ -51,7 +53,7 @@ import {
   restlessGroups,
 } from './planned-hand-over.js';
 import { planReplacement } from './replacement-plan.js';
-import { hasEnoughHeirs, planResume } from './resume-plan.js';
+import { hasEnoughHeirs, planResume, planUndo } from './resume-plan.js';
 import { inZoneOrder } from './zones.js';
 
 /** A floor is raised when a log is so near: as many writes as a partition can take while the command goes through Raft. */
@@ -99,9 +101,12 @@ export function planLetGo(
   restless = restlessGroups(map, observed),
 ): readonly LetGoRequest[] {
   return restless.flatMap((group) => {
-    const member = troubledMember(map, group, observed);
-    if (member === undefined || primaryRoles(group, map.k, member) === 0) return [];
-    return [{ member, group: group.id, epoch: group.epoch }];
+    const leaving = isUndoDue(group, map.k, observed)
+      ? group.inSync.filter((member) => lives(observed, member))
+      : listOf(troubledMember(map, group, observed));
+    return leaving
+      .filter((member) => primaryRoles(group, map.k, member) > 0)
+      .map((member) => ({ member, group: group.id, epoch: group.epoch }));
   });
 }
 
@@ -163,6 +168,7 @@ function planGroupChange(
   observed: Observations,
   indexes: ReadonlyMap<number, number>,
 ): MapCommand | undefined {
+  if (isUndoDue(group, map.k, observed)) return planUndo(map, group, observed);
   return (
     planResume(map, group, observed) ??
     planAcceptLoss(map, group, observed) ??
@@ -182,9 +188,10 @@ function planGroupChange(
 function planRemoval({ k }: ClusterMap, group: Group, observed: Observations): MapCommand | undefined {
   const remain = group.inSync.filter((member) => remains(observed, member));
   // With fewer than k alive nothing can be served anyway: all stay, so that those who come back need not learn.
-  if (remain.length < k) return undefined;
+  const isSpare = (member: GroupMember): boolean =>
+    remain.filter((other) => hasOutlived(observed, other, member)).length >= k;
   const gone = group.inSync.filter((other) => isGone(observed, other) && heirOf(observed, group, other) === undefined);
-  const member = gone.find((other) => mayLeave(observed, group, k, other));
+  const member = gone.find((other) => isSpare(other) && mayLeave(observed, group, k, other));
   return member === undefined ? undefined : { type: 'remove', group: group.id, epoch: group.epoch, member };
 }
 
@@ -336,8 +343,8 @@ function plainMember({ nodeId, incarnation }: GroupMember): GroupMember {
   return { nodeId, incarnation };
 }
 
-function listOf(command: MapCommand | undefined): readonly MapCommand[] {
-  return command === undefined ? [] : [command];
+function listOf<Item>(item: Item | undefined): readonly Item[] {
+  return item === undefined ? [] : [item];
 }
 
 function firstOf<T>(list: readonly T[], plan: (item: T) => MapCommand | undefined): MapCommand | undefined {

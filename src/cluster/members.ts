@@ -24,16 +24,15 @@ export interface Member {
   readonly admittedIncarnation: number;
 }
 
-/** What nodes of ecc mode write of their values: nothing, or all when they are stopped. Their places here are on disk. */
-export const PERSISTS = ['off', 'stop'] as const;
+/** What nodes of ecc mode write of their values: nothing, all when they are stopped, or a journal that is flushed so often. Their places here are on disk. */
+export const PERSISTS = ['off', 'stop', 'everysec', 'always'] as const;
 export type Persist = (typeof PERSISTS)[number];
 
 export function isPersist(text: string): text is Persist {
   return (PERSISTS as readonly string[]).includes(text);
 }
 
-/** For who has asked for another, like Redis' everysec or always. */
-export const PERSIST_CHOICE = 'stop or off; values that are to survive a power cut need --mode raft';
+export const PERSIST_CHOICE = 'off, stop, everysec or always';
 
 export interface Members {
   /** Undefined until the cluster's first entry is applied. */

@@ -4,7 +4,7 @@ import { primaryOf, sameMember, type Group, type GroupMember } from './cluster-m
 import { RESUME_CLUSTER_VERSION } from './cluster-version.js';
 import type { Code } from './code-layout.js';
 import { quietAfterElectionMs, type EccTimings } from './ecc-timings.js';
-import type { GroupEpoch, Heartbeat } from './heartbeat.js';
+import type { GroupEpoch, Heartbeat, SavedLife } from './heartbeat.js';
 import { leaseEndMs, type Lease, type LetGoRequest } from './lease-ledger.js';
 import type { LossPolicy } from './losses.js';
 
@@ -114,6 +114,13 @@ export function remains(observed: Observations, member: GroupMember): boolean {
   return !isGone(observed, member) && observed.nodes.get(member.nodeId)?.heartbeat.halting !== true;
 }
 
+/** Whether it was heard well after the end of the other. Of nodes that die together none is taken out: their journals are to count. */
+export function hasOutlived(observed: Observations, member: GroupMember, gone: GroupMember): boolean {
+  const { heartbeatTimeoutMs } = observed.timings;
+  const goneMs = Math.max(silentMs(observed, gone.nodeId), heartbeatTimeoutMs);
+  return goneMs - silentMs(observed, member.nodeId) >= heartbeatTimeoutMs / 2;
+}
+
 /** Its last heartbeats may still be fresh. Nobody leads without being a member: an empty list is one that is not known yet. */
 export function isTakenOut({ members }: Observations, nodeId: NodeId): boolean {
   return members.length > 0 && !members.includes(nodeId);
@@ -127,9 +134,22 @@ export function heirOf(observed: Observations, group: Group, member: GroupMember
 }
 
 /** Whether a newer life of its node has said so last, which may be down again. */
-export function isOnDisk({ nodes, clusterVersion }: Observations, { id }: Group, member: GroupMember): boolean {
+export function isOnDisk(observed: Observations, group: Group, member: GroupMember): boolean {
+  return savedLifeOf(observed, group, member)?.isPartial === false;
+}
+
+/** The life of its node that heartbeats and has the member's journal of the group, whole or not, if there is one. */
+export function readerOfJournal(observed: Observations, group: Group, member: GroupMember): Incarnation | undefined {
+  const { nodeId } = member;
+  const hasRead = savedLifeOf(observed, group, member)?.isJournaled === true && isSucceededBy(observed, member);
+  const isThere = hasRead && !isSilent(observed, nodeId) && !isTakenOut(observed, nodeId);
+  return isThere ? observed.nodes.get(nodeId)?.incarnation : undefined;
+}
+
+function savedLifeOf(observed: Observations, { id }: Group, member: GroupMember): SavedLife | undefined {
+  const { nodes, clusterVersion } = observed;
   const resumes = clusterVersion < RESUME_CLUSTER_VERSION ? [] : (nodes.get(member.nodeId)?.heartbeat.resumes ?? []);
-  return resumes.some((life) => life.group === id && life.incarnation === member.incarnation);
+  return resumes.find((life) => life.group === id && life.incarnation === member.incarnation);
 }
 
 /** In how many partitions of the group the member is primary. */

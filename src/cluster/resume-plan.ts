@@ -3,11 +3,24 @@
  *
  * The *heir* of a member is a newer life of its node that has read from its disk all that the member held of the group when it ended. To the
  * others it is as if the member had only been paused. An heir gives its file up when it is put in, so that is done only when it is of use.
+ *
+ * Where there are too few of them, and journals that lack the last moments, the group goes back to these (I32). Members that have lived on are ahead
+ * of them, and leave.
  */
 import { type ClusterMap, type Group, type GroupMember, neededMembers } from './cluster-map.js';
-import { troubleOf } from './loss-plan.js';
+import { isUndoDue, troubleOf } from './loss-plan.js';
 import type { MapCommand, Succession } from './map-commands.js';
-import { heirOf, isAlive, isSucceededBy, isTakenOut, leaseIsOver, lives, type Observations } from './observations.js';
+import {
+  heirOf,
+  isAlive,
+  isSucceededBy,
+  isTakenOut,
+  leaseIsOver,
+  lives,
+  mayLeave,
+  type Observations,
+  readerOfJournal,
+} from './observations.js';
 
 /** As many times as a silence is borne: so long after the last heir the other nodes are waited for, who would have to learn if they came later. */
 const PATIENCE = 10;
@@ -24,14 +37,22 @@ export function planResume(map: ClusterMap, group: Group, observed: Observations
   return { type: 'resume', group: group.id, epoch: group.epoch, successions };
 }
 
-/** Whether the heirs alone have all of the group. */
-export function hasEnoughHeirs(group: Group, k: number, observed: Observations): boolean {
-  return successionsOf(group, observed).length >= neededMembers(group, k);
+/** Of a group for which `isUndoDue` holds. */
+export function planUndo({ k }: ClusterMap, group: Group, observed: Observations): MapCommand | undefined {
+  const successions = successionsOf(group, observed, readerOfJournal);
+  const mayStillAnswer = group.inSync.some((member) => !mayLeave(observed, group, k, member));
+  if (mayStillAnswer || mayMoreCome(successions, observed)) return undefined;
+  return { type: 'undo', group: group.id, epoch: group.epoch, successions };
 }
 
-function successionsOf(group: Group, observed: Observations): readonly Succession[] {
+/** Whether what has been read from disks alone is enough for the group to go on. */
+export function hasEnoughHeirs(group: Group, k: number, observed: Observations): boolean {
+  return successionsOf(group, observed).length >= neededMembers(group, k) || isUndoDue(group, k, observed);
+}
+
+function successionsOf(group: Group, observed: Observations, find = heirOf): readonly Succession[] {
   return group.inSync.flatMap((member) => {
-    const heir = heirOf(observed, group, member);
+    const heir = find(observed, group, member);
     return heir === undefined ? [] : [{ member, heir }];
   });
 }

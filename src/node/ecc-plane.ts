@@ -1,6 +1,7 @@
 /** The shard store put together with data links, codec and codec pool. */
 import { availableParallelism } from 'node:os';
 import { leaseReader } from '../actors/control/lease-memory.js';
+import { DISK_RULES } from '../actors/ecc/disk/value-disk.js';
 import type { Coding } from '../actors/ecc/ports.js';
 import type { DataLinks } from '../actors/ecc/ports.js';
 import type { RpcServer } from '../actors/rpc-server.js';
@@ -18,6 +19,7 @@ import { SnapshotFolder, snapshotFolder } from '../adapters/snapshot-folder.js';
 import { assert } from '../base/assert.js';
 import { isIncarnation } from '../base/ids.js';
 import type { GroupMember } from '../cluster/cluster-map.js';
+import type { Persist } from '../cluster/members.js';
 import { erasureCode } from '../erasure/erasure-code.js';
 import { ErasureCodec } from '../erasure/erasure-codec.js';
 import { compressionOf } from './config.js';
@@ -53,18 +55,24 @@ export class EccPlane implements NodePlane {
     this.linkSelf = { ...this.self, k, m, clusterId: () => this.store.currentView?.clusterId ?? '' };
     const { dialer } = security;
     this.forwarder = new LinkForwarder({ self: this.linkSelf, logger: logger.child('forwarder'), metrics, dialer });
+    const persist = (): Persist => this.store.currentView?.persist ?? settings.persist;
     this.persistence = new Persistence({
       self: this.self,
       dataFolder: config.dataFolder,
       maxBytes: config.memoryRules.maxBytes,
       logger: logger.child('values'),
-      persist: () => this.store.currentView?.persist ?? settings.persist,
+      persist,
+      checkpoints: () => this.store.checkpoints,
+      codecOf: (k, m) => new ErasureCodec(erasureCode(k, m), chooseKernel().kernel),
       heldBytes: () => this.store.storeStats.bytes,
       say: parts.say,
     });
     metrics.gauge('disk', { of: 'needed' }, () => this.persistence.report.neededBytes);
     metrics.gauge('disk', { of: 'free' }, () => this.persistence.report.freeBytes);
+    metrics.gauge('disk', { of: 'journal' }, () => this.store.checkpoints?.journalBytes ?? 0);
+    metrics.gauge('unsavedGroups', {}, () => this.persistence.report.unsavedGroups);
     this.store = new ShardStore({
+      disk: { disk: this.persistence.folder, rules: DISK_RULES, persist },
       inheritance: this.persistence.inheritance,
       self: this.self,
       scheduler: eventLoopScheduler,
@@ -121,7 +129,7 @@ export class EccPlane implements NodePlane {
   /** The data port stays bound meanwhile: no other process begins to read what is not written yet. */
   async save(): Promise<void> {
     const { persistence } = this;
-    if (persistence.report.persist === 'off') return;
+    if (persistence.report.persist === 'off') return this.store.checkpoints?.disown();
     this.parts.control()?.endHeartbeats().catch(this.parts.onFailure);
     await Promise.all([this.forwardingServer?.close(FORWARDING_GRACE_MS), persistence.stop()]);
     await persistence.write(this.store.bequeath());
@@ -130,6 +138,7 @@ export class EccPlane implements NodePlane {
   async close(): Promise<void> {
     await this.forwardingServer?.close(FORWARDING_GRACE_MS);
     await Promise.all([this.links?.close(), this.codecPool?.close(), this.persistence.stop()]);
+    await this.persistence.folder.close();
   }
 
   /** Without parity positions nothing is ever coded, but the smallest code there is stands in for none. */

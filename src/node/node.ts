@@ -44,6 +44,7 @@ import { TopologyNews, topologyOf } from '../service/topology.js';
 import { KeyWatch } from '../store/watch/key-watch.js';
 import { ActivityWatch } from './activity-watch.js';
 import { NodeAdmin } from './cluster-admin.js';
+import { UNDONE } from '../service/status/sentences.js';
 import type { NodeConfig } from './config.js';
 import type { ControlThreadOptions } from './control-thread.js';
 import { EccPlane } from './ecc-plane.js';
@@ -399,6 +400,8 @@ export class Node {
     const self = { nodeId: this.config.nodeId, incarnation: ecc.incarnation };
     const empty = groupsThatLost('began-empty', this.toldMap, ecc.map, self).join(' ');
     const lost = groupsThatLost('declared', this.toldMap, ecc.map, self).join(' ');
+    const undone = groupsThatLost('undone', this.toldMap, ecc.map, self).join(' ');
+    if (undone !== '') this.logger.warn({ groups: undone }, UNDONE);
     if (lost !== '') {
       this.logger.warn(
         { groups: lost },

@@ -1,4 +1,6 @@
-/** What a node of ecc mode does with its disk: reads its values when it starts, writes them when it is stopped, and between knows whether they would fit. */
+/** What a node of ecc mode does with its disk: reads its values when it starts, writes those that no journal has when it is stopped, and between knows whether they fit. */
+import type { Checkpoints } from '../actors/ecc/disk/checkpoints.js';
+import { DISK_RULES } from '../actors/ecc/disk/value-disk.js';
 import { Inheritance } from '../actors/ecc/inheritance.js';
 import { ValueFolder } from '../adapters/value-folder.js';
 import { presentBytes, presentTime } from '../base/amounts.js';
@@ -8,13 +10,16 @@ import { errorFields, type Logger } from '../base/log.js';
 import type { GroupMember } from '../cluster/cluster-map.js';
 import type { Persist } from '../cluster/members.js';
 import { discard, type GroupImage, heldBytesOf } from '../replication/group-image.js';
-import { decodeImage, encodeImage, type ReadImage } from '../replication/image-codec.js';
+import { decodeImage, encodeImage, type ImageSource, type ReadImage } from '../replication/image-codec.js';
+import { JournalReplay, type ReadJournal, type ReplayParts } from '../replication/journal-replay.js';
 import type { PersistenceReport } from '../service/cluster-report.js';
 import { lackOfDisk } from '../service/status/sentences.js';
 import { STANDARD_LAYOUT } from '../store/layout.js';
 
 const LOOK_AT_DISK_MS = 10_000;
 const TELL_PROGRESS_MS = 2_000;
+/** Times what a node holds: its images, a journal as long, and what is being written. */
+const ROOM_WITH_JOURNAL = 2.5;
 
 export interface PersistenceParts {
   readonly self: GroupMember;
@@ -25,6 +30,8 @@ export interface PersistenceParts {
   /** As it is now. */
   readonly persist: () => Persist;
   readonly heldBytes: () => number;
+  readonly checkpoints: () => Checkpoints | undefined;
+  readonly codecOf: ReplayParts['codecOf'];
   /** To the person who waits for the node. */
   readonly say: (line: string) => void;
 }
@@ -33,12 +40,10 @@ export class Persistence {
   readonly inheritance: Inheritance;
   /** Only read by others. */
   isReading = false;
+  readonly folder: ValueFolder;
   private readonly parts: PersistenceParts;
-  private readonly folder: ValueFolder;
   /** Groups of which the file is of no use. */
   private readonly unread: number[] = [];
-  /** By group: about what its file takes, which is free again by the next stop. */
-  private readonly fileBytes = new Map<number, number>();
   /** One after the other, and all before anything is written. */
   private chores = Promise.resolve();
   private freeBytes = Number.MAX_SAFE_INTEGER;
@@ -55,45 +60,94 @@ export class Persistence {
     const { maxBytes, heldBytes } = this.parts;
     const persist = this.parts.persist();
     // A cache grows to its cap: who gives one hears of a small disk on the first day.
-    const neededBytes = persist === 'off' ? 0 : Math.ceil(maxBytes === Infinity ? heldBytes() : maxBytes);
-    return { persist, neededBytes, freeBytes: this.freeBytes };
+    const bytes = maxBytes === Infinity ? heldBytes() : maxBytes;
+    const withJournal = ROOM_WITH_JOURNAL * bytes + 2 * DISK_RULES.leastJournalBytes;
+    const neededBytes = Math.ceil(persist === 'off' ? 0 : persist === 'stop' ? bytes : withJournal);
+    const { unsavedGroups = 0, failure = '' } = this.parts.checkpoints() ?? {};
+    return { persist, neededBytes, freeBytes: this.freeBytes, unsavedGroups, failure };
   }
 
   /** Changes nothing in the folder, which may still be another process's. Rejects with CONFIG_INVALID. */
   async read(): Promise<void> {
-    const { self, maxBytes, say } = this.parts;
+    const { self, say } = this.parts;
     const startedAtMs = performance.now();
+    const refuse = (error: unknown): never => this.refuse(reasonOf(error), READABLE);
+    const [groups, files] = await Promise.all([this.folder.groups(), this.folder.journalFiles()]).catch(refuse);
     const progress = new Progress(say);
-    const groups = await this.folder.groups().catch((error: unknown) => this.refuse(reasonOf(error), READABLE));
-    let bytes = 0;
+    let left = groups.length + files.length;
+    const onFile = (): void => progress.maybeSay(`${self.nodeId} reads its values: ${left--} files left`);
     this.isReading = true;
-    for (const [done, group] of groups.entries()) {
-      progress.maybeSay(`${self.nodeId} reads its values: ${groups.length - done} of ${groups.length} files left`);
-      const image = await this.readGroup(group);
-      if (image === undefined) continue;
-      const more = heldBytesOf(image);
-      if (bytes + more <= maxBytes) {
-        bytes += more;
-        this.fileBytes.set(group, more);
-        this.inheritance.add(image);
-      } else if (image.lives.length === 0) {
-        discard(image, this.inheritance.pool);
-        this.unread.push(group);
-      } else this.refuse(`they take more than ${presentBytes(maxBytes)}`, 'give it the --max-memory that it had');
-    }
+    const read = await this.readImages(groups, onFile);
+    const { images, journal } = await this.replay(read, files, onFile);
+    for (const image of images) this.inheritance.add(image);
+    if (journal !== undefined) this.parts.checkpoints()?.continueFrom(journal);
     this.isReading = false;
+    const bytes = images.reduce((sum, image) => sum + heldBytesOf(image), 0);
     const time = presentTime(performance.now() - startedAtMs);
     if (bytes > 0) say(`${self.nodeId} has read its values, ${presentBytes(bytes)}, in ${time}`);
   }
 
+  private async readImages(groups: readonly number[], onFile: () => void): Promise<readonly ReadImage[]> {
+    const { maxBytes } = this.parts;
+    const images: ReadImage[] = [];
+    let bytes = 0;
+    for (const group of groups) {
+      onFile();
+      const image = await this.readGroup(group);
+      if (image === undefined) continue;
+      const more = heldBytesOf(image);
+      // Images that were cut at different times may well add up to more than there was at any.
+      if (bytes + more <= maxBytes || image.cut !== undefined) {
+        bytes += image.cut === undefined ? more : 0;
+        images.push(image);
+      } else if (image.lives.length === 0) {
+        discard(image, this.inheritance.pool);
+        this.unread.push(group);
+      } else this.refuseForMemory();
+    }
+    return images;
+  }
+
+  private async replay(
+    read: readonly ReadImage[],
+    files: readonly number[],
+    onFile: () => void,
+  ): Promise<{ readonly images: readonly ReadImage[]; readonly journal: ReadJournal | undefined }> {
+    const { logger, codecOf, maxBytes } = this.parts;
+    const replay = new JournalReplay(read, { pool: this.inheritance.pool, layout: STANDARD_LAYOUT, codecOf });
+    for (const number of files) {
+      onFile();
+      const take = (source: ImageSource): Generator<void, void> => {
+        const bytes = new Uint8Array(source.leftBytes);
+        if (!source.readInto(bytes)) throw new Error(`journal-${number} cannot be read to its end`);
+        return replay.take(number, bytes);
+      };
+      await this.folder.read(this.folder.journalOf(number), take).catch((error: unknown) => {
+        this.refuse(reasonOf(error), error instanceof MalformedBytes ? 'start the release that wrote them' : READABLE);
+      });
+    }
+    for (const number of replay.damagedFiles) {
+      const file = this.folder.journalOf(number);
+      logger.warn(
+        { file },
+        'a file of the journal is damaged or missing: what rests on it is refilled from other nodes',
+      );
+    }
+    const found = replay.finish();
+    const needed = found.images.filter(({ lives }) => lives.length > 0);
+    if (needed.reduce((sum, image) => sum + heldBytesOf(image), 0) > maxBytes) this.refuseForMemory();
+    return found;
+  }
+
   /** The folder is this process's from now on. */
-  start(): Promise<void> {
+  async start(): Promise<void> {
     this.later(() => this.folder.removeUnfinished());
     for (const group of this.unread) this.remove(group);
     const look = (): void => this.later(() => this.lookAtDisk());
     look();
     this.timer = setInterval(look, LOOK_AT_DISK_MS).unref();
-    return this.chores;
+    await this.chores;
+    this.parts.checkpoints()?.open();
   }
 
   stop(): Promise<void> {
@@ -102,8 +156,9 @@ export class Persistence {
   }
 
   /** After `stop`. Rejects with DISK_FULL if one of them could not be written, having written the others. */
-  async write(images: readonly GroupImage[]): Promise<void> {
-    const { self, say } = this.parts;
+  async write(all: readonly GroupImage[]): Promise<void> {
+    const { self, say, checkpoints } = this.parts;
+    const { others: images = all, closed } = checkpoints()?.finish(all) ?? {};
     const startedAtMs = performance.now();
     const progress = new Progress(say);
     const total = images.reduce((sum, image) => sum + heldBytesOf(image), 0);
@@ -114,13 +169,15 @@ export class Persistence {
       progress.maybeSay(`${self.nodeId} writes its values: ${left} left; a second signal ends it without them`);
     };
     const failures: unknown[] = [];
+    await closed?.catch((error: unknown) => failures.push(error));
     for (const image of images) {
       await this.folder
-        .write(image.group, encodeImage(image), onWritten)
+        .writeImage(image.group, encodeImage(image), onWritten)
+        .then(() => this.folder.nameImage(image.group))
         .catch((error: unknown) => failures.push(error));
     }
     if (failures.length > 0) {
-      const what = `${failures.length} of ${images.length} files of values could not be written to ${this.folder.path}`;
+      const what = `${failures.length} files of values could not be written to ${this.folder.path}`;
       const way =
         'they are rebuilt from the other nodes if enough of those have theirs; make room, or use --persist off';
       throw new DcacheError('DISK_FULL', `${what} (${reasonOf(failures[0])}): ${way}`);
@@ -132,9 +189,9 @@ export class Persistence {
   private async readGroup(group: number): Promise<ReadImage | undefined> {
     const { logger } = this.parts;
     const memory = { pool: this.inheritance.pool, layout: STANDARD_LAYOUT };
-    const file = this.folder.fileOf(group);
+    const file = this.folder.imageOf(group);
     try {
-      const image = await this.folder.read(group, (source) => decodeImage(source, memory));
+      const image = await this.folder.read(file, (source) => decodeImage(source, memory));
       const { damaged } = image;
       if (damaged > 0) logger.warn({ file, damaged }, 'blocks of a file of values are damaged: they are rebuilt');
       return image;
@@ -146,6 +203,10 @@ export class Persistence {
     }
   }
 
+  private refuseForMemory(): never {
+    this.refuse(`they take more than ${presentBytes(this.parts.maxBytes)}`, 'give it the --max-memory that it had');
+  }
+
   /** To go on without them would lose them for a reason that a person can mend. */
   private refuse(why: string, way: string): never {
     const what = `the values in ${this.folder.path} cannot be read (${why})`;
@@ -153,16 +214,13 @@ export class Persistence {
   }
 
   private remove(group: number): void {
-    this.later(async () => {
-      await this.folder.remove(group);
-      this.fileBytes.delete(group);
-    });
+    // At once, so that it is ahead of the next image of that group.
+    const removed = this.folder.removeImage(group);
+    this.later(() => removed);
   }
 
   private async lookAtDisk(): Promise<void> {
-    const free = await this.folder.freeBytes();
-    const ours = [...this.fileBytes.values()].reduce((sum, bytes) => sum + bytes, 0);
-    this.freeBytes = Math.min(Number.MAX_SAFE_INTEGER, Math.floor(free + ours));
+    this.freeBytes = await this.folder.roomBytes();
     const lack = lackOfDisk(this.parts.self.nodeId, this.report);
     if (lack !== undefined && !this.hasWarned) this.parts.logger.warn({ folder: this.folder.path }, lack);
     this.hasWarned = lack !== undefined;

@@ -182,12 +182,12 @@ export const SETTINGS = {
     default: '24h',
     onlyIn: 'ecc',
   },
-  /** ecc mode: off or stop; see Persist. */
+  /** ecc mode: see Persist. */
   persist: {
     kind: 'text',
     description:
-      'stop: write the values to the data folder when stopped, and come back with them; `cluster persist` overrides it',
-    helpValue: 'stop|off',
+      'when values are written to the data folder: never, at a stop, once a second, or before a write is answered; `cluster persist` overrides it',
+    helpValue: 'off|stop|everysec|always',
     default: 'stop',
     onlyIn: 'ecc',
     anyCase: true,

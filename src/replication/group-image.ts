@@ -32,17 +32,36 @@ export interface GroupHoldings {
   readonly logStarts: readonly number[];
   /** Of which this is all that they have acknowledged. None: there are only bytes, which a learner need not be sent. */
   readonly lives: readonly Incarnation[];
-  /** Empty without lives. */
   readonly partitions: readonly PartitionImage[];
   readonly parity: LooseShards;
   readonly kept: SegmentCandidates;
 }
 
-export interface GroupImage extends GroupHoldings {
+/** Whose place an image is of. */
+export interface ImageHead extends Pick<GroupHoldings, 'group' | 'place' | 'logStarts'> {
   readonly clusterId: ClusterId;
   readonly nodeId: NodeId;
   /** Up to which the map was applied: maps before it are history, which a node goes through when it starts. */
   readonly mapIndex: number;
+}
+
+/** By which the journal says where among its records an image was cut. */
+export interface CutName {
+  readonly life: number;
+  readonly serial: number;
+}
+
+export interface GroupImage extends GroupHoldings, ImageHead {
+  /** Of one that was cut while its node ran. Its file names no lives: the journal does. */
+  readonly cut?: CutName | undefined;
+}
+
+/** What a node holds of a group while it runs, all of it committed. Borrowed for the turn. */
+export type LiveHoldings = Pick<GroupHoldings, 'partitions' | 'parity'>;
+
+/** Data positions that the holder of a place is a member of. */
+export function heldPositions({ place, logStarts }: Pick<ImageHead, 'place' | 'logStarts'>): readonly number[] {
+  return place < logStarts.length ? [place] : logStarts.map((_, position) => position);
 }
 
 /** Whether it is still open if `self` will go on with a life of the image. @param group as of `mapIndex` */
@@ -54,9 +73,9 @@ export function isUndecided(image: GroupImage, group: Group, mapIndex: number, s
 }
 
 /** Whether it is of the place that its node has now, and of nothing that has begun empty since. */
-export function fitsPlace({ nodeId, place, logStarts }: GroupImage, group: Group): boolean {
-  const isHeld = (position: number): boolean => position === place || place >= logStarts.length;
-  const hasBegunAnew = group.logStarts.some((start, position) => isHeld(position) && start !== logStarts[position]);
+export function fitsPlace(image: GroupImage, group: Group): boolean {
+  const { nodeId, place, logStarts } = image;
+  const hasBegunAnew = heldPositions(image).some((position) => group.logStarts[position] !== logStarts[position]);
   return placeOf(group, nodeId) === place && !hasBegunAnew;
 }
 

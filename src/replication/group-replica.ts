@@ -100,6 +100,19 @@ export class GroupReplica {
     return this.roles.bequeath();
   }
 
+  /** For an image; see GroupRoles. */
+  liveHoldings(): ReturnType<GroupRoles['liveHoldings']> {
+    return this.roles.liveHoldings();
+  }
+
+  /** The journal has more of the group, or is not waited for any more. */
+  onFlushed(): void {
+    this.roles.sums.begin();
+    for (const primary of this.roles.primaries) primary.onFlushed();
+    for (const receiver of this.roles.receivers()) receiver.onFlushed();
+    this.roles.sums.end();
+  }
+
   /** This node answers nothing for the partitions of the group until it applies an epoch above `epoch`. */
   letGo(epoch: number): void {
     if (epoch !== this.group.epoch) return;

@@ -24,13 +24,14 @@ import { STANDARD_LAYOUT, type SegmentLayout } from '../store/layout.js';
 import { PartitionStore } from '../store/partition-store.js';
 import type { DataShard, Effect } from './messages.js';
 import { costOfEntry, EMPTY_HEADER } from './entry-codec.js';
-import type { GroupHoldings, PartitionImage } from './group-image.js';
+import { type GroupHoldings, heldPositions, type LiveHoldings, type PartitionImage } from './group-image.js';
+import type { GroupJournal } from './group-journal.js';
 import { type ReusableSegments, ReusableShards, SegmentCandidates } from './reusable-segments.js';
 import { KeptSums, type MemorySums } from './kept-sums.js';
 import type { NodeMemory } from './node-memory.js';
 import { ParityFolds, ParityShards } from './parity-shards.js';
 import { PartitionLog } from './partition-log.js';
-import type { PartitionState } from './partition-state.js';
+import { imageOfState, type PartitionState } from './partition-state.js';
 import { Primary, type PartitionConfiguration } from './primary.js';
 import { RecordedStore } from './recorded-store.js';
 import { Receiver, type ReceiverConfiguration } from './receiver.js';
@@ -55,6 +56,8 @@ export interface GroupRolesParts {
   readonly pace?: TransferPace;
   /** What an earlier life has left of this place. Its memory is taken over. */
   readonly inherited?: GroupHoldings | undefined;
+  /** Undefined: the node never has one. */
+  readonly journal?: GroupJournal | undefined;
   readonly emit: (effect: Effect) => void;
 }
 
@@ -230,9 +233,20 @@ export class GroupRoles {
     if (state === undefined) return undefined;
     if (holding?.role === 'primary') this.resign(position, holding);
     this.holdings[position] = undefined;
-    const { store, log, appliedIndex, header } = state;
-    const entries = log.slice(appliedIndex + 1, log.lastIndex, Infinity);
-    return { position, store, appliedIndex, appliedEpoch: log.epochAt(appliedIndex) ?? 0, header, entries };
+    return imageOfState(position, state);
+  }
+
+  /** `changing`: a primary has changes that are not committed. Undefined: something is not here, or not yet. */
+  liveHoldings(): LiveHoldings | 'changing' | undefined {
+    const partitions: PartitionImage[] = [];
+    for (const position of heldPositions({ place: this.place, logStarts: this.group.logStarts })) {
+      const holding = this.holdings[position];
+      const state = this.state(position);
+      if (state === undefined || (holding?.role === 'receiver' && !holding.receiver.isSettled)) return undefined;
+      partitions.push(imageOfState(position, state));
+    }
+    if (this.primaries.some(({ isAhead }) => isAhead)) return 'changing';
+    return { partitions, parity: this.parity?.all() ?? { shards: [], owed: [] } };
   }
 
   /** Its state becomes that of a backup. */
@@ -297,6 +311,7 @@ export class GroupRoles {
         memory: this.parts.memory,
         sums: this.sums,
         pace: this.parts.pace ?? new TransferPace(),
+        journal: this.parts.journal,
         emit: this.parts.emit,
       },
       this.partitionConfiguration(position),
@@ -317,6 +332,7 @@ export class GroupRoles {
         newStore: () => this.newStore(),
         newLog: (index, epoch) => this.newLog(index, epoch),
         memory: this.parts.memory,
+        journal: this.parts.journal,
         emit: this.parts.emit,
       },
       configuration,
@@ -334,6 +350,7 @@ export class GroupRoles {
       learners: learnersOf(group, k, position),
       holder: group.holders[position] ?? self.nodeId,
       versionFloor: group.versionFloor,
+      undone: group.undone,
     };
   }
 
@@ -350,7 +367,12 @@ export class GroupRoles {
   /** Of a life that is in sync without having learnt. */
   private firstState(position: number): PartitionState {
     const image = this.inherited.find((partition) => partition.position === position);
-    if (image === undefined) return this.emptyState(position);
+    const state = image === undefined ? this.emptyState(position) : this.stateOf(image);
+    this.parts.journal?.onLog(position, state.log, image !== undefined);
+    return state;
+  }
+
+  private stateOf(image: PartitionImage): PartitionState {
     const { store, appliedIndex, header } = image;
     const log = this.newLog(appliedIndex, image.appliedEpoch);
     log.append(image.entries);
@@ -399,6 +421,7 @@ export class GroupRoles {
     const holding = this.holdings[position];
     if (holding === undefined) return;
     if (holding.role === 'primary') holding.primary.abandon();
+    this.parts.journal?.onLaidDown();
     const store = this.state(position)?.store;
     if (store !== undefined) this.keepBytesOf(store);
     this.holdings[position] = undefined;

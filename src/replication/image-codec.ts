@@ -3,7 +3,7 @@
  *
  *   file      := frame(head) partition* frame(contents) block*
  *   frame     := length(4 bytes) hash(4 bytes) payload, filled up to a multiple of 8
- *   head      := format(1 byte) clusterId nodeId mapIndex group place logStart* life* numberOfPartitions
+ *   head      := format(1 byte) clusterId nodeId mapIndex group place logStart* life* (cutLife cutSerial)? numberOfPartitions
  *   partition := frame(begin (epoch entry)*) frame(facts isRaw(1 byte))*        as a learner is sent them (transfer-codec.ts); facts of each sealed segment
  *   contents  := kept:(number serial length checksum)* shards:(number hash (position checksum)*)* owed:(position number checksum)*
  *   block     := the bytes of each raw segment, each kept one and each shard, in that order
@@ -14,7 +14,7 @@
 import { ByteReader, MalformedBytes } from '../base/byte-reader.js';
 import { ByteWriter } from '../base/byte-writer.js';
 import { EMPTY_BYTES } from '../base/bytes.js';
-import { isClusterId } from '../base/ids.js';
+import { type Incarnation, isClusterId } from '../base/ids.js';
 import { readFormat, readIncarnation, readNodeId, writeList, writeNodeId } from '../cluster/field-codec.js';
 import { hashBytes } from '../store/byte-hash.js';
 import { FIRST_TAG, IndexCursor } from '../store/hash-index.js';
@@ -22,29 +22,113 @@ import { seedOfCluster, SipKeyHash } from '../store/key-hash.js';
 import { type SegmentLayout, segmentOf } from '../store/layout.js';
 import { PartitionStore } from '../store/partition-store.js';
 import { factsOf } from '../store/segment-table.js';
-import type { SlabPool } from '../store/slab-pool.js';
+import type { Segment } from '../store/segment.js';
+import { Loan, type SlabPool } from '../store/slab-pool.js';
 import { decodeHeader, encodeHeader } from './entry-codec.js';
-import { discard, type GroupImage, type PartitionImage } from './group-image.js';
+import {
+  type CutName,
+  discard,
+  type GroupImage,
+  type ImageHead,
+  type LiveHoldings,
+  type PartitionImage,
+} from './group-image.js';
 import type { LooseShard, OwedSegment } from './parity-shards.js';
-import { SegmentCandidates } from './reusable-segments.js';
+import { type KeptSegment, SegmentCandidates } from './reusable-segments.js';
 import { readBegin, readFacts, readList, writeBegin, writeFacts } from './transfer-codec.js';
 import { openImages } from './transfer-stream.js';
 
 const FORMAT = 1;
 const FRAME_HEAD_BYTES = 8;
 
+/** Bytes that are looked at when their turn has come. */
+type Later = Pick<Loan, 'bytes'>;
+
+interface Contents {
+  /** Of raw segments, in the order of their frames. */
+  readonly blocks: Later[];
+  readonly kept: readonly KeptSegment[];
+  readonly shards: readonly (Omit<LooseShard, 'block'> & { readonly block: Later })[];
+  readonly owed: readonly OwedSegment[];
+}
+
 /** The pieces of the file, in order. Blocks are views of the image's memory. */
 export function* encodeImage(image: GroupImage): Generator<Uint8Array, void> {
-  const { partitions, parity, kept } = image;
-  yield frame((writer) => {
-    writer.uint8(FORMAT).lengthAndBytes(new TextEncoder().encode(image.clusterId));
-    writeNodeId(writer, image.nodeId);
-    writer.varint(image.mapIndex).varint(image.group).varint(image.place);
-    for (const list of [image.logStarts, image.lives]) writeList(writer, list, (number) => writer.varint(number));
-    writer.varint(partitions.length);
+  const { group, partitions, parity, kept } = image;
+  yield headFrame(image, partitions.length);
+  const blocks: Later[] = [];
+  const keep = ({ bytes, length }: Segment): boolean => blocks.push({ bytes: bytes.subarray(0, length) }) > 0;
+  for (const partition of partitions) yield* encodePartition(group, partition, keep);
+  yield* encodeContents({ blocks, kept: kept.all(), ...parity });
+}
+
+export interface ImageCut {
+  /** Of the file, in order. Each is borrowed for the turn in which it is taken. */
+  readonly pieces: Iterable<Uint8Array>;
+  /** Some segments or shards are not in it, since they were not here. */
+  readonly isLacking: boolean;
+  /** No more pieces are taken. */
+  end(): void;
+}
+
+/** The image of what goes on changing. All but the blocks is copied at once; these are copied only where they change before they are taken. */
+export function cutImage(head: ImageHead, cut: CutName, holdings: LiveHoldings): ImageCut {
+  const { partitions, parity } = holdings;
+  const frames = [headFrame({ ...head, lives: [], cut }, partitions.length)];
+  const blocks: Loan[] = [];
+  // What an acting primary has raw beside its parity shard is a cache.
+  const keep = (segment: Segment): boolean => head.place < head.logStarts.length && blocks.push(segment.lend()) > 0;
+  for (const partition of partitions)
+    for (const each of encodePartition(head.group, partition, keep)) frames.push(each);
+  const shards = parity.shards.map((shard) => ({ ...shard, block: new Loan(shard.block) }));
+  function* pieces(): Generator<Uint8Array, void> {
+    yield* frames;
+    yield* encodeContents({ blocks, kept: [], shards, owed: parity.owed });
+  }
+  const end = (): void => {
+    for (const loan of blocks) loan.end();
+    for (const { block } of shards) block.end();
+  };
+  return { pieces: pieces(), isLacking: isLacking(head, holdings), end };
+}
+
+/** Whether bytes are missing that belong to the place. */
+export function isLacking({ place, logStarts }: ImageHead, { partitions, parity }: LiveHoldings): boolean {
+  if (place >= logStarts.length) return parity.owed.length > 0;
+  return partitions.some(({ store }) => store.table.droppedCount > 0);
+}
+
+export function writeHead(writer: ByteWriter, head: ImageHead): void {
+  writer.lengthAndBytes(new TextEncoder().encode(head.clusterId));
+  writeNodeId(writer, head.nodeId);
+  writer.varint(head.mapIndex).varint(head.group).varint(head.place);
+  writeList(writer, head.logStarts, (index) => writer.varint(index));
+}
+
+/** Throws MalformedBytes. */
+export function readHead(reader: ByteReader): ImageHead {
+  const clusterId = new TextDecoder().decode(reader.lengthAndBytes());
+  if (!isClusterId(clusterId)) throw new MalformedBytes('not a cluster id');
+  return {
+    clusterId,
+    nodeId: readNodeId(reader),
+    mapIndex: reader.varint(),
+    group: reader.varint(),
+    place: reader.varint(),
+    logStarts: readList(reader, () => reader.varint()),
+  };
+}
+
+function headFrame(image: ImageHead & Pick<GroupImage, 'lives' | 'cut'>, partitions: number): Uint8Array {
+  return frame((writer) => {
+    writeHead(writer.uint8(FORMAT), image);
+    writeList(writer, image.lives, (life) => writer.varint(life));
+    writeList(writer, image.cut ? [image.cut] : [], ({ life, serial }) => writer.varint(life).varint(serial));
+    writer.varint(partitions);
   });
-  const blocks: Uint8Array[] = [];
-  for (const partition of partitions) yield* encodePartition(image.group, partition, blocks);
+}
+
+function* encodeContents({ blocks, kept, ...parity }: Contents): Generator<Uint8Array, void> {
   const hashes = new Map<number, number>();
   for (const { number, block } of parity.shards) {
     hashes.set(number, hashBytes(block.bytes, block.bytes.length, 0));
@@ -52,24 +136,26 @@ export function* encodeImage(image: GroupImage): Generator<Uint8Array, void> {
     yield EMPTY_BYTES;
   }
   yield frame((writer) => {
-    writeList(writer, kept.all(), ({ number, serial, bytes, checksum }) => {
+    writeList(writer, kept, ({ number, serial, bytes, checksum }) => {
       writer.varint(number).varint(serial).varint(bytes.length).int32(checksum);
-      blocks.push(bytes);
     });
-    writeList(writer, parity.shards, ({ number, block, contributions }) => {
+    writeList(writer, parity.shards, ({ number, contributions }) => {
       writer.varint(number).int32(hashes.get(number) ?? 0);
       writeList(writer, contributions, ({ position, checksum }) => writer.varint(position).int32(checksum));
-      blocks.push(block.bytes);
     });
     writeList(writer, parity.owed, ({ position, number, checksum }) =>
       writer.varint(position).varint(number).int32(checksum),
     );
   });
-  yield* blocks;
+  for (const block of [...blocks, ...kept, ...parity.shards.map((shard) => shard.block)]) yield block.bytes;
 }
 
-/** @param blocks gets the bytes of its raw segments */
-function* encodePartition(group: number, partition: PartitionImage, blocks: Uint8Array[]): Generator<Uint8Array, void> {
+/** @param keep is asked for each raw segment; false: its bytes are left out */
+function* encodePartition(
+  group: number,
+  partition: PartitionImage,
+  keep: (segment: Segment) => boolean,
+): Generator<Uint8Array, void> {
   const { position, store, appliedIndex: index, appliedEpoch: indexEpoch, entries } = partition;
   const cut = { group, position, joinIndex: 0, index };
   const sealed = store.sealedListings();
@@ -82,8 +168,8 @@ function* encodePartition(group: number, partition: PartitionImage, blocks: Uint
   const recordsOf = recordsBySegment(store);
   for (const { number } of sealed) {
     const segment = store.table.get(number);
-    const { length, isRaw, bytes } = segment;
-    if (isRaw && length > 0) blocks.push(bytes.subarray(0, length));
+    const { length } = segment;
+    const isRaw = segment.isRaw && length > 0 && keep(segment);
     yield frame((writer) => {
       writeFacts(writer, {
         type: 'transfer-facts',
@@ -143,6 +229,8 @@ export interface ImageMemory {
 export interface ReadImage extends GroupImage {
   /** Blocks that were left out. */
   readonly damaged: number;
+  /** Of one that the journal speaks for. `partial`: those of its lives that may have acknowledged more than it has. */
+  readonly journal?: { readonly partial: readonly Incarnation[] };
 }
 
 /** Yields after each segment. Throws MalformedBytes, having given back what it took. */
@@ -176,19 +264,13 @@ class ImageReader {
   *read(): Generator<void, ReadImage> {
     const reader = this.frame();
     readFormat(reader, 'file of values', FORMAT);
-    const clusterId = new TextDecoder().decode(reader.lengthAndBytes());
-    if (!isClusterId(clusterId)) throw new MalformedBytes('not a cluster id');
     const head = {
-      clusterId,
-      nodeId: readNodeId(reader),
-      mapIndex: reader.varint(),
-      group: reader.varint(),
-      place: reader.varint(),
-      logStarts: readList(reader, () => reader.varint()),
+      ...readHead(reader),
       lives: readList(reader, () => readIncarnation(reader)),
+      cut: readList(reader, () => ({ life: reader.varint(), serial: reader.varint() }))[0],
     };
     const { pool, layout } = this.memory;
-    const hash = new SipKeyHash(seedOfCluster(clusterId));
+    const hash = new SipKeyHash(seedOfCluster(head.clusterId));
     for (let left = reader.varint(); left > 0; left--)
       yield* this.readPartition(new PartitionStore(pool, layout, hash));
     this.readContents();

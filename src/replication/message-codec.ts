@@ -52,6 +52,8 @@ const KINDS = {
   'transfer-kept': 20,
   'transfer-facts': 21,
 } as const satisfies Readonly<Record<DataMessage['type'], number>>;
+/** Stands before a message, with the index that it has beside its usual fields. */
+const WITH_DISK = 26;
 const TYPES = new Map(
   (Object.keys(KINDS) as readonly DataMessage['type'][]).map((type) => [KINDS[type] as number, type]),
 );
@@ -59,7 +61,7 @@ const TYPES = new Map(
 const STATUSES = ['matched', 'gap', 'not-yet', 'stale'] as const satisfies readonly AppendReply['status'][];
 
 /** Kind and numbers of any message are at most this long. */
-const FIXED_BYTES = 80;
+const FIXED_BYTES = 96;
 /** Epoch and length of an entry. */
 const ENTRY_BYTES = 16;
 
@@ -91,7 +93,10 @@ export function dataMessageBytes(message: DataMessage): number {
 
 /** Copies all bytes of the message. */
 export function writeDataMessage(writer: ByteWriter, message: DataMessage): void {
-  writer.uint8(KINDS[message.type]);
+  const { type } = message;
+  const onDisk = type === 'append' ? message.durableIndex : type === 'append-reply' ? message.flushedIndex : undefined;
+  if (onDisk !== undefined) writer.uint8(WITH_DISK).varint(onDisk);
+  writer.uint8(KINDS[type]);
   switch (message.type) {
     case 'append':
       return writeAppend(writer, message);
@@ -130,7 +135,9 @@ export function writeDataMessage(writer: ByteWriter, message: DataMessage): void
 
 /** Byte strings of the message are views of what `reader` reads from, which must not change any more. Throws MalformedBytes. */
 export function readDataMessage(reader: ByteReader): DataMessage {
-  const type = TYPES.get(reader.uint8());
+  const kind = reader.uint8();
+  if (kind === WITH_DISK) return readWithDisk(reader);
+  const type = TYPES.get(kind);
   switch (type) {
     case undefined:
       throw new MalformedBytes('data message of unknown kind');
@@ -172,6 +179,14 @@ export function readDataMessage(reader: ByteReader): DataMessage {
     default:
       return assertNever(type, 'data message');
   }
+}
+
+function readWithDisk(reader: ByteReader): DataMessage {
+  const index = reader.varint();
+  const kind = reader.uint8();
+  if (kind === KINDS.append) return { ...readAppend(reader), durableIndex: index };
+  if (kind === KINDS['append-reply']) return { ...readAppendReply(reader), flushedIndex: index };
+  throw new MalformedBytes('a data message of that kind says nothing of disks');
 }
 
 /** The indexes of the entries follow from prevIndex and do not travel. */

@@ -34,6 +34,8 @@ export interface Append extends PartitionName {
   readonly entries: readonly LogEntry[];
   /** Memory that a write needs for which the grants so far do not suffice; mostly 0. */
   readonly askedBytes: number;
+  /** To a peer that has told what it has flushed: see PartitionLog. */
+  readonly durableIndex?: number | undefined;
 }
 
 export interface AppendReply extends PartitionName {
@@ -52,6 +54,8 @@ export interface AppendReply extends PartitionName {
   readonly freeBytes: number;
   /** How this node stands with its memory. */
   readonly pressure: Pressure;
+  /** Of a member that has a journal of the partition: at most `index`. From cluster version 5 on. */
+  readonly flushedIndex?: number | undefined;
 }
 
 /** A sealed segment that the learner will be sent, or has. */
@@ -228,6 +232,8 @@ export type Effect =
   | { readonly type: 'segment-needed'; readonly position: number; readonly number: number }
   /** A message concerned no role of this node: its sender knows another map. */
   | { readonly type: 'misdirected' }
+  /** Others know of committed entries that this member lacks: it has gone on from a disk that did not keep what it had flushed. */
+  | { readonly type: 'lacks-committed' }
   /** This node has become primary of a partition, serves it now, or does not any more. */
   | { readonly type: 'roles-changed' };
 

@@ -127,7 +127,7 @@ export class ParityShards {
     assert(hashBytes(segment, bytes.length, 0) === checksum, CHANGED);
     stripe.checksums.delete(position);
     if (stripe.checksums.size === 0) this.dropStripe(number, stripe);
-    else this.codec.fold(position, segment, this.parityIndex, stripe.block.bytes);
+    else this.mix(position, segment, stripe.block);
   }
 
   /** A segment belongs into the shard of its stripe whose bytes are not here: it is owed from now on. */
@@ -222,18 +222,23 @@ export class ParityShards {
     }
   }
 
-  /** Hands everything over, with its memory. */
-  takeOut(): LooseShards {
+  /** Borrowed. */
+  all(): LooseShards {
     const shards = [...this.stripes].map(([number, { block }]) => ({
       number,
       block,
       contributions: this.contributions(number),
     }));
-    const owed = this.owed();
+    return { shards, owed: this.owed() };
+  }
+
+  /** Hands everything over, with its memory. */
+  takeOut(): LooseShards {
+    const all = this.all();
     this.stripes.clear();
     this.owing.clear();
     this.shardBytes = this.highest = 0;
-    return { shards, owed };
+    return all;
   }
 
   /** The reverse, while there is nothing. */
@@ -276,8 +281,14 @@ export class ParityShards {
 
   private foldIn(position: number, number: number, segment: Uint8Array, checksum: number): void {
     const { block, checksums } = this.stripes.get(number) ?? this.addStripe(number);
-    this.codec.fold(position, segment, this.parityIndex, block.bytes);
+    this.mix(position, segment, block);
     checksums.set(position, checksum);
+  }
+
+  /** In or out: it is the same. */
+  private mix(position: number, segment: Uint8Array, shard: Block): void {
+    shard.loan?.detach();
+    this.codec.fold(position, segment, this.parityIndex, shard.bytes);
   }
 
   private addStripe(number: number): ParityStripe {

@@ -9,7 +9,23 @@ import type { LogEntry } from './messages.js';
 /** Dropped places at the front that are kept before the list is copied: dropping stays cheap however long the list. */
 const MAX_DROPPED = 1024;
 
+/** Writes the entries of one log to the disk. */
+export interface LogJournal {
+  /** In place of that index and all behind it. */
+  onEntry(entry: LogEntry): void;
+  /** At most the last index of the log. */
+  readonly flushedIndex: number;
+  /** Nothing is acknowledged before it is flushed. */
+  readonly isWaitedFor: boolean;
+  /** Whether all nodes know the messages that say what is flushed. */
+  readonly isTold: boolean;
+}
+
 export class PartitionLog {
+  /** Undefined: its entries are in memory only. */
+  journal: LogJournal | undefined;
+  /** Committed, and flushed at every member that has a journal of it, as far as that is known here (I32). Never goes back. */
+  durableIndex = 0;
   /** base + entries.length - dropped. Only read by others. */
   lastIndex: number;
   /** entries[dropped] has index `base + 1`; the places before are dropped. */
@@ -38,6 +54,11 @@ export class PartitionLog {
   /** Index of the first entry held; one above lastIndex if there is none. */
   get firstIndex(): number {
     return this.base + 1;
+  }
+
+  /** Up to which this member may say that it has the entries (I31). */
+  get vouchedIndex(): number {
+    return this.journal?.isWaitedFor === true ? this.journal.flushedIndex : this.lastIndex;
   }
 
   get lastEpoch(): number {
@@ -93,6 +114,7 @@ export class PartitionLog {
       this.ends.push(end);
       this.lastIndex++;
       if (cost !== undefined) this.costs.push(cost);
+      this.journal?.onEntry(entry);
     }
   }
 

@@ -10,6 +10,7 @@ import type { PartitionStore } from '../store/partition-store.js';
 import { RecordRefs } from '../store/record.js';
 import type { Head } from '../store/segment.js';
 import { type EntryHeader, type EntryVisitor, LOG_ENTRY_BYTES, visitEntry, VisitLists } from './entry-codec.js';
+import type { PartitionImage } from './group-image.js';
 import type { ParityFolds } from './parity-shards.js';
 import type { PartitionLog } from './partition-log.js';
 
@@ -20,6 +21,12 @@ export interface PartitionState {
   appliedIndex: number;
   /** Of the entry at appliedIndex; what a new primary goes on from. */
   header: EntryHeader;
+}
+
+/** Of one whose store is the state at `appliedIndex`. */
+export function imageOfState(position: number, { store, log, appliedIndex, header }: PartitionState): PartitionImage {
+  const entries = log.slice(appliedIndex + 1, log.lastIndex, Infinity);
+  return { position, store, appliedIndex, appliedEpoch: log.epochAt(appliedIndex) ?? 0, header, entries };
 }
 
 /**

@@ -169,6 +169,13 @@ export class Learners {
     return index;
   }
 
+  /** What is on the disks of all counted learners. */
+  flushedIndex(): number {
+    let index = Infinity;
+    for (const { flushed } of this.counted()) index = Math.min(index, flushed);
+    return index;
+  }
+
   maybeCount(commitIndex: number): void {
     for (const learner of this.learners.values()) {
       const { progress, stream } = learner;
@@ -176,7 +183,8 @@ export class Learners {
       // Under load it would never catch up by itself: commits wait for the little that it lacks.
       const lagBytes = this.state.log.bytesBetween(progress.matched, commitIndex);
       if (lagBytes <= LIMITS.maxPartitionAppendBytes) learner.counted = true;
-      if (learner.counted && progress.matched >= commitIndex) learner.declaredEpoch = this.epoch;
+      const hasAll = progress.matched >= commitIndex && progress.flushed >= this.state.log.durableIndex;
+      if (learner.counted && hasAll) learner.declaredEpoch = this.epoch;
     }
   }
 
@@ -272,14 +280,16 @@ export class AppendSender {
       const entries = log.slice(peer.next, log.lastIndex, LIMITS.maxPartitionAppendBytes);
       this.send(peer, epoch, peer.next - 1, entries, commitIndex, nowMs);
     }
-    const isTold = peer.toldCommit >= commitIndex || nowMs - peer.lastSentMs < TELL_COMMIT_MS;
+    const knowsAll = peer.toldCommit >= commitIndex && (!peer.hasJournal || peer.toldDurable >= log.durableIndex);
+    const isTold = knowsAll || nowMs - peer.lastSentMs < TELL_COMMIT_MS;
     if (peer.owesAppend || !isTold || this.isProbeDue(peer, nowMs)) {
       this.send(peer, epoch, peer.next - 1, [], commitIndex, nowMs);
     }
   }
 
   private isProbeDue(peer: PeerProgress, nowMs: number): boolean {
-    return peer.unacknowledgedSinceMs !== undefined && nowMs - peer.lastSentMs >= PROBE_MS;
+    const isOpen = peer.unacknowledgedSinceMs !== undefined || peer.flushed < peer.matched;
+    return isOpen && nowMs - peer.lastSentMs >= PROBE_MS;
   }
 
   private send(
@@ -292,6 +302,7 @@ export class AppendSender {
   ): void {
     const { joinIndex, askedBytes } = peer;
     const prevEpoch = prevIndex === 0 ? 0 : (this.state.log.epochAt(prevIndex) ?? 0);
+    if (peer.hasJournal) peer.toldDurable = this.state.log.durableIndex;
     this.emit({
       type: 'send',
       to: peer.member.nodeId,
@@ -306,6 +317,7 @@ export class AppendSender {
         commitIndex,
         entries,
         askedBytes,
+        durableIndex: peer.hasJournal ? peer.toldDurable : undefined,
       },
     });
     peer.onSent(prevIndex + entries.length, commitIndex, nowMs);
@@ -334,6 +346,11 @@ export class PeerProgress {
   held = 0;
   /** Applied there up to here, in whatever epoch; never goes back. */
   applied = 0;
+  /** Whether it has told of one in this epoch. */
+  hasJournal = false;
+  /** In this epoch it has said that its journal has the entries up to here; without one, `matched`: its disk promises nothing. */
+  flushed = 0;
+  toldDurable = 0;
   /** Entries below have been sent over the connection that stands. */
   next: number;
   /** Whether an Append has to go out even if it is empty: to open the epoch, to tell the commit index, to be answered. */
@@ -385,7 +402,7 @@ export class PeerProgress {
 
   /** A learner's stream begins with the state at `index`. */
   beginAt(index: number): void {
-    this.matched = this.held = index;
+    this.matched = this.held = this.flushed = index;
     this.next = index + 1;
   }
 
@@ -405,7 +422,11 @@ export class PeerProgress {
     this.unacknowledgedSinceMs ??= nowMs;
   }
 
-  onMatched(index: number, nowMs: number): void {
+  onMatched(index: number, nowMs: number, flushedIndex?: number): void {
+    this.hasJournal = flushedIndex !== undefined;
+    this.flushed = Math.max(this.flushed, flushedIndex ?? index);
+    // It says the same again after each flush: that does not show that anything gets through to it.
+    if (this.hasJournal && this.isFollowing && index <= this.matched && this.matched < this.next - 1) return;
     this.state = 'following';
     if (index > this.matched) this.matched = index;
     if (index > this.held) this.held = index;

@@ -19,6 +19,7 @@ import type { SegmentStore } from '../store/segment-store.js';
 import { AppendSender, Learners, PeerProgress } from './peers.js';
 import type { AppendReply, Effect, TransferKept, TransferTaken } from './messages.js';
 import { decodeHeader, encodeHeader } from './entry-codec.js';
+import type { GroupJournal } from './group-journal.js';
 import type { ParityFolds } from './parity-shards.js';
 import type { KeptSums } from './kept-sums.js';
 import type { NodeMemory } from './node-memory.js';
@@ -30,6 +31,8 @@ import type { LearnerProgress } from './transfer-stream.js';
 
 /** An entry with more bytes takes no further changes. */
 const FULL_ENTRY_BYTES = 64 * 1024;
+/** Versions begin so much higher each time that entries are undone, and half as many can be: none is given twice (I32). */
+const UNDONE_VERSIONS = 2 ** 24;
 /** A peer whose map is behind is asked again after this. */
 const NOT_YET_PAUSE_MS = 10;
 
@@ -43,6 +46,8 @@ export interface PartitionConfiguration {
   readonly holder: NodeId;
   /** No index above it is given out. */
   readonly versionFloor: number;
+  /** How often the group has gone back to its disks; left out: never. */
+  readonly undone?: number | undefined;
 }
 
 export interface PrimaryParts {
@@ -59,6 +64,7 @@ export interface PrimaryParts {
   /** Of the group. */
   readonly sums: KeptSums;
   readonly pace: TransferPace;
+  readonly journal?: Pick<GroupJournal, 'wantsRest'> | undefined;
   readonly emit: (effect: Effect) => void;
 }
 
@@ -116,6 +122,11 @@ export class Primary {
     return this.parts.state.appliedIndex;
   }
 
+  /** No power cut undoes the entries up to here, where there are journals; else the commit index. */
+  get durableIndex(): number {
+    return this.parts.state.log.durableIndex;
+  }
+
   get epoch(): number {
     return this.configuration.epoch;
   }
@@ -123,6 +134,11 @@ export class Primary {
   /** It has taken over and has not let go. Its answers need a lease all the same. */
   get serving(): boolean {
     return this.newest !== undefined && this.letGoEpoch < this.epoch;
+  }
+
+  /** Its store has changes that are not committed. */
+  get isAhead(): boolean {
+    return this.newest !== undefined && this.lastIndex > this.commitIndex;
   }
 
   /** No other member: even what it acknowledges needs the lease (I6). */
@@ -136,6 +152,8 @@ export class Primary {
     return (
       log.bytesBetween(this.commitIndex, log.lastIndex) >= LIMITS.maxPartitionUncommittedBytes ||
       log.lastIndex + LIMITS.maxEntriesPerChange >= this.configuration.versionFloor ||
+      log.lastIndex - log.durableIndex >= UNDONE_VERSIONS / 2 ||
+      this.parts.journal?.wantsRest === true ||
       this.memory.isBehind
     );
   }
@@ -190,7 +208,7 @@ export class Primary {
     this.parts.sums.begin();
     this.append(newest.recorder.takeEntry());
     const index = this.parts.state.log.lastIndex + 1;
-    const removed = newest.segments.flush(index);
+    const removed = newest.segments.flush(this.versionAt(index));
     this.append([encodeHeader(newest.header())]);
     this.changes.addAll(index);
     this.maybeCommit();
@@ -202,9 +220,14 @@ export class Primary {
   nextVersion(tag: number): number {
     const { log } = this.parts.state;
     const recorder = this.newest?.recorder;
-    if (recorder === undefined) return log.lastIndex + 1;
+    if (recorder === undefined) return this.versionAt(log.lastIndex + 1);
     if (this.changes.indexOf(tag) > log.lastIndex + recorder.pieceCount) recorder.cut();
-    return log.lastIndex + recorder.pieceCount + 1;
+    return this.versionAt(log.lastIndex + recorder.pieceCount + 1);
+  }
+
+  /** Of the values in that entry. */
+  versionAt(index: number): number {
+    return index + (this.configuration.undone ?? 0) * UNDONE_VERSIONS;
   }
 
   private append(entries: readonly Uint8Array[]): void {
@@ -274,9 +297,10 @@ export class Primary {
     if (peer === undefined || reply.epoch !== this.epoch) return;
     switch (reply.status) {
       case 'matched':
+        if (reply.appliedIndex > this.parts.state.log.lastIndex) return this.parts.emit({ type: 'lacks-committed' });
         if (reply.index > this.parts.state.log.lastIndex) return; // of a log that this one has replaced
         peer.applied = Math.max(peer.applied, reply.appliedIndex);
-        peer.onMatched(reply.index, nowMs);
+        peer.onMatched(reply.index, nowMs, reply.flushedIndex);
         peer.onGranted(this.parts.state.log, reply.index, reply.freeBytes);
         peer.pressure = reply.pressure;
         peer.heardAtMs = nowMs;
@@ -293,6 +317,11 @@ export class Primary {
       case 'stale':
         return; // The map that ends this office is on its way.
     }
+  }
+
+  /** The journal has more of the log, or is not waited for any more. */
+  onFlushed(): void {
+    this.maybeCommit();
   }
 
   onTransferKept(from: GroupMember, kept: TransferKept, nowMs: number): void {
@@ -369,11 +398,18 @@ export class Primary {
 
   private maybeCommit(): void {
     if (!this.allPromised) return;
-    let index = this.parts.state.log.lastIndex;
-    for (const peer of this.backups) index = Math.min(index, peer.matched);
-    index = Math.min(index, this.learners.countedIndex());
+    const { learners } = this;
+    const { log } = this.parts.state;
+    const hasLearners = !learners.isEmpty;
+    let index = Math.min(log.vouchedIndex, hasLearners ? learners.countedIndex() : Infinity);
+    let flushed = Math.min(log.journal?.flushedIndex ?? Infinity, hasLearners ? learners.flushedIndex() : Infinity);
+    for (const peer of this.backups) {
+      index = Math.min(index, peer.matched);
+      flushed = Math.min(flushed, peer.flushed);
+    }
     if (index > this.commitIndex) this.commitThrough(index);
-    this.learners.maybeCount(this.commitIndex);
+    log.durableIndex = Math.max(log.durableIndex, Math.min(flushed, this.commitIndex));
+    if (hasLearners) learners.maybeCount(this.commitIndex);
     this.maybeTakeOver();
     this.releases.free(this.appliedEverywhere());
   }

@@ -24,6 +24,7 @@ import type {
   TransferVerify,
 } from './messages.js';
 import { decodeHeader } from './entry-codec.js';
+import type { GroupJournal } from './group-journal.js';
 import type { ReusableSegments } from './reusable-segments.js';
 import type { ParityFolds } from './parity-shards.js';
 import type { NodeMemory, Pressure } from './node-memory.js';
@@ -40,6 +41,7 @@ export interface ReceiverParts {
   readonly newStore: () => PartitionStore;
   readonly newLog: (index: number, epoch: number) => PartitionLog;
   readonly memory: NodeMemory;
+  readonly journal?: Pick<GroupJournal, 'mayComplete'> | undefined;
   readonly emit: (effect: Effect) => void;
 }
 
@@ -77,6 +79,12 @@ export class Receiver {
   /** The largest commit index that was told while nothing was applied. */
   private toldCommit = 0;
   private readonly grant: MemoryGrant;
+  /** How far the primary's last Append in this configuration has matched; -1: none has. */
+  private matched = -1;
+  /** Memory that it has asked for, and had no answer yet. */
+  private askedBytes = 0;
+  /** The answer that would make this learner complete, while its disk lacks what it has. */
+  private withheld: Effect | undefined;
 
   /** @param state of a backup. A learner begins with none. */
   constructor(parts: ReceiverParts, configuration: ReceiverConfiguration, state: PartitionState | undefined) {
@@ -107,6 +115,11 @@ export class Receiver {
     return this.current !== undefined && this.awaited.size === 0;
   }
 
+  /** Its state changes by its log alone. */
+  get isSettled(): boolean {
+    return this.isComplete && (this.phase === 'following' || this.phase === 'taking');
+  }
+
   /** A learner that lacks something which will not be sent again: it has to join anew. */
   get isBroken(): boolean {
     return this.phase === 'broken' || this.phase === 'short';
@@ -134,6 +147,7 @@ export class Receiver {
       this.breakOff();
     }
     if (configuration.epoch !== this.configuration.epoch) this.grant.onNewEpoch();
+    if (configuration.epoch !== this.configuration.epoch || isPromoted) this.matched = -1;
     this.configuration = configuration;
   }
 
@@ -165,6 +179,8 @@ export class Receiver {
     }
     if (!isMatched(current, append)) {
       if (this.joinIndex > 0) this.breakOff();
+      else if (Math.min(append.prevIndex, append.commitIndex) > current.log.lastIndex)
+        this.parts.emit({ type: 'lacks-committed' });
       this.reply(from, append, 'gap', current.appliedIndex);
       return;
     }
@@ -172,7 +188,24 @@ export class Receiver {
     const matched = append.prevIndex + append.entries.length;
     if (this.phase === 'undecided') this.hold(current, Math.min(append.commitIndex, matched));
     else this.applyThrough(current, Math.min(append.commitIndex, matched));
-    this.reply(from, append, 'matched', matched);
+    const { log } = current;
+    // While nodes do not tell each other of their disks, those that have a journal flush before they acknowledge.
+    const durableIndex = append.durableIndex ?? (log.journal?.isTold === false ? append.commitIndex : 0);
+    log.durableIndex = Math.max(log.durableIndex, Math.min(durableIndex, matched));
+    this.matched = matched;
+    this.askedBytes = Math.max(this.askedBytes, append.askedBytes);
+    if (log.vouchedIndex >= matched) this.acknowledge(from, matched);
+  }
+
+  /** The journal has more of the log, or of the group, or is not waited for any more. */
+  onFlushed(): void {
+    const { current, withheld, matched } = this;
+    const { primary } = this.configuration;
+    if (current === undefined || primary === undefined || this.isBroken) return;
+    if (matched >= 0) this.acknowledge(primary, Math.min(matched, current.log.vouchedIndex));
+    if (withheld === undefined || this.parts.journal?.mayComplete === false) return;
+    this.withheld = undefined;
+    this.parts.emit(withheld);
   }
 
   onTransferBegin(from: GroupMember, begin: TransferBegin): void {
@@ -209,7 +242,9 @@ export class Receiver {
     if (!isInOrder(current, index)) return this.breakOff();
     this.applyThrough(current, index);
     if (this.keptNumbers !== undefined) this.sendKept(from, this.keptNumbers);
-    this.sendTaken(from, { joinIndex, number: 0, index });
+    const answer = this.taken(from, { joinIndex, number: 0, index });
+    this.withheld = this.isComplete && this.parts.journal?.mayComplete === false ? answer : undefined;
+    if (this.withheld === undefined) this.parts.emit(answer);
   }
 
   // ------------------------------------------------------------------ inside
@@ -237,7 +272,7 @@ export class Receiver {
     if (!memory.hasRoom(bytes)) kept.giveUp();
     if (!memory.hasRoom(bytes)) return this.breakOff('short');
     if (!this.awaited.delete(number) || !restore(current.store)) return this.breakOff();
-    this.sendTaken(from, { joinIndex, number, index: 0 });
+    this.parts.emit(this.taken(from, { joinIndex, number, index: 0 }));
   }
 
   /** While nothing is applied the log here grows: not without bound. */
@@ -273,13 +308,12 @@ export class Receiver {
     state.log.dropThrough(state.appliedIndex);
   }
 
-  private sendTaken(
+  private taken(
     { nodeId: to }: GroupMember,
     taken: { readonly joinIndex: number; readonly number: number; readonly index: number },
-  ): void {
-    const { name, emit } = this.parts;
+  ): Effect {
     const digest = taken.number === 0 ? this.digest() : 0;
-    emit({ type: 'send', to, message: { type: 'transfer-taken', ...name, ...taken, digest } });
+    return { type: 'send', to, message: { type: 'transfer-taken', ...this.parts.name, ...taken, digest } };
   }
 
   /** Over all sealed segments that are in: with many of them more work than to take one in. */
@@ -288,13 +322,23 @@ export class Receiver {
     return digestOfListings(folds?.listings() ?? this.current?.store.sealedListings() ?? []);
   }
 
-  private reply({ nodeId: to }: GroupMember, append: Append, status: AppendReply['status'], index: number): void {
+  private acknowledge(primary: GroupMember, index: number): void {
+    this.reply(primary, this.configuration, 'matched', index);
+  }
+
+  private reply(
+    { nodeId: to }: GroupMember,
+    { epoch, joinIndex }: Pick<Append, 'epoch' | 'joinIndex'>,
+    status: AppendReply['status'],
+    index: number,
+  ): void {
     const { current } = this;
     const { name, memory, emit } = this.parts;
     const appliedIndex = current?.appliedIndex ?? 0;
-    const { epoch, joinIndex, askedBytes } = append;
     const isGranted = status === 'matched' && current !== undefined;
-    const freeBytes = isGranted ? this.grant.renew(current.log, index, askedBytes) : 0;
+    const freeBytes = isGranted ? this.grant.renew(current.log, index, this.askedBytes) : 0;
+    if (isGranted) this.askedBytes = 0;
+    const journal = current?.log.journal;
     const { group, position } = name;
     const pressure = memory.isShort ? this.pressure : 'none';
     emit({
@@ -311,6 +355,7 @@ export class Receiver {
         appliedIndex,
         freeBytes,
         pressure,
+        flushedIndex: isGranted && journal?.isTold === true ? Math.min(index, journal.flushedIndex) : undefined,
       },
     });
   }

@@ -85,11 +85,15 @@ export interface EccNodeReport {
 }
 
 export interface PersistenceReport {
-  /** `stop` or `off` */
+  /** `off`, `stop`, `everysec` or `always` */
   readonly persist: string;
-  /** On its disk, when it is stopped: its memory cap or, without one, what it holds. 0 with `off`. */
+  /** On its disk: its memory cap or, without one, what it holds; more with a journal, 0 with `off`. */
   readonly neededBytes: number;
   readonly freeBytes: number;
+  /** With `everysec` and `always`: groups that it is in sync in, and that are not on its disk yet. */
+  readonly unsavedGroups: number;
+  /** Why it cannot write to its disk; empty while it can. */
+  readonly failure: string;
 }
 
 /** Bytes of sealed segments of one partition, for one learner: kept <= done <= total. */

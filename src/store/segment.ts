@@ -5,7 +5,7 @@
 import { assert } from '../base/assert.js';
 import { EMPTY_BYTES } from '../base/bytes.js';
 import { PAGE_BYTES, SPAN_BYTES } from './layout.js';
-import { type Block, clearBlock, type SlabPool } from './slab-pool.js';
+import { type Block, clearBlock, Loan, type SlabPool } from './slab-pool.js';
 
 /** Of a segment that has no stripe: an open one always, a sealed one in raft mode. */
 export const NO_STRIPE = -1;
@@ -160,6 +160,12 @@ export class Segment {
     if (block === undefined) return () => undefined;
     this.pool.pin(block);
     return () => this.pool.unpin(block);
+  }
+
+  /** Of one that is sealed and raw. */
+  lend(): Loan {
+    assert(this.block !== undefined, 'a segment is lent where its bytes are');
+    return new Loan(this.block, this.length);
   }
 
   /** Its last `sizeBytes` were last used at `usedAt`. */

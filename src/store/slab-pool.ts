@@ -52,6 +52,8 @@ export interface Block {
   readonly firstPage: number;
   /** Readers that need the bytes to stay as they are. */
   pins: number;
+  /** Of whoever reads it later as it is now. */
+  loan: Loan | undefined;
   /** Freed by its owner while pinned; taken back with the last pin. */
   freed: boolean;
 }
@@ -120,6 +122,7 @@ export class SlabPool {
   free(block: Block): void {
     assert(!block.freed, 'a block is freed once');
     block.freed = true;
+    block.loan?.detach();
     if (block.pins === 0) this.takeBack(block);
     else this.lingeringBytesTotal += block.bytes.length;
   }
@@ -219,7 +222,7 @@ function makeBlock(slab: Slab, region: number, firstPage: number, sizeBytes: num
   const offset = region * REGION_BYTES + firstPage * PAGE_BYTES;
   const bytes = new Uint8Array(slab.buffer, offset, sizeBytes);
   const words = new Int32Array(slab.buffer, offset, sizeBytes / 4);
-  return { bytes, words, slab, region, firstPage, pins: 0, freed: false };
+  return { bytes, words, slab, region, firstPage, pins: 0, freed: false, loan: undefined };
 }
 
 /** First page of a free run of `pages`, aligned to its length, or -1. */
@@ -230,4 +233,28 @@ function findRun(used: Uint8Array, pages: number): number {
     if (page === first + pages) return first;
   }
   return -1;
+}
+
+/** Bytes of a block as they are now, for a reader that takes its time. Unlike a pin it holds no memory of the pool: they are copied when they have to change. */
+export class Loan {
+  /** To be looked up anew in each turn. */
+  bytes: Uint8Array;
+  private readonly block: Block;
+
+  constructor(block: Block, length = block.bytes.length) {
+    block.loan?.detach();
+    block.loan = this;
+    this.block = block;
+    this.bytes = block.bytes.subarray(0, length);
+  }
+
+  /** The block is about to change. */
+  detach(): void {
+    this.bytes = this.bytes.slice();
+    this.end();
+  }
+
+  end(): void {
+    if (this.block.loan === this) this.block.loan = undefined;
+  }
 }

@@ -2,6 +2,8 @@ import { describe, expect, test } from 'vitest';
 import { applyMapCommand } from '../../src/cluster/apply-map-command.js';
 import { troublesOf } from '../../src/cluster/loss-plan.js';
 import { type MapCommand, SPARED } from '../../src/cluster/map-commands.js';
+import { decodeMap, encodeMap } from '../../src/cluster/map-codec.js';
+import { planLetGo } from '../../src/cluster/map-planner.js';
 import type { Observations } from '../../src/cluster/observations.js';
 import { applyAll, groupOf, life, lives, newMap, nodes } from './some-maps.js';
 import { observe, planMapChange, TIMINGS } from './some-observations.js';
@@ -11,15 +13,17 @@ type Changes = NonNullable<Parameters<typeof observe>[2]>;
 /** Group 0: data on n1, n2, n3, parity on n4, n5. */
 const MAP = { ...newMap(3, 2), groups: newMap(3, 2).groups.slice(0, 1) };
 const SILENT = { heardMsAgo: TIMINGS.heartbeatTimeoutMs, leased: false };
+const STOPPED = { isJournaled: false, isPartial: false };
+const PARTIAL = { isJournaled: true, isPartial: true };
 const EMPTY = { incarnation: 2, leased: false };
 
 /** These nodes are back with what their first lives had of group 0. */
-function heirs(numbers: readonly number[], changed: Changes[number] = {}): Changes {
-  const reportOf = (number: number) => ({ resumes: [{ group: 0, incarnation: life(number).incarnation }] });
+function heirs(numbers: readonly number[], changed: Changes[number] = {}, kind = STOPPED): Changes {
+  const reportOf = (number: number) => ({ resumes: [{ group: 0, incarnation: life(number).incarnation, ...kind }] });
   return Object.fromEntries(numbers.map((number) => [number, { ...EMPTY, report: reportOf(number), ...changed }]));
 }
 
-function resume(...numbers: number[]): MapCommand {
+function resume(...numbers: number[]): Extract<MapCommand, { type: 'resume' }> {
   const successions = numbers.map((number) => ({ member: life(number), heir: life(number, 2).incarnation }));
   return { type: 'resume', group: 0, epoch: 1, successions };
 }
@@ -56,7 +60,7 @@ describe('heirs', () => {
   });
 
   test('count for nothing with the image of another life, or before all nodes know of them', () => {
-    const old = { resumes: [{ group: 0, incarnation: life(1, 7).incarnation }] };
+    const old = { resumes: [{ group: 0, incarnation: life(1, 7).incarnation, ...STOPPED }] };
     expect(plan({ 1: { ...EMPTY, report: old } })?.type).toBe('remove');
     expect(plan(heirs([1]), { clusterVersion: 4 })?.type).toBe('remove');
   });
@@ -89,4 +93,40 @@ test('of nodes that stop together the first is not taken out', () => {
   const halting = { report: { halting: true } };
   expect(plan({ 1: SILENT, 2: halting })?.type).toBe('remove');
   expect(plan({ 1: SILENT, 2: halting, 3: halting })).toBeUndefined();
+});
+
+describe('journals that lack the last moments', () => {
+  const undo = (...numbers: number[]): MapCommand => ({ ...resume(...numbers), type: 'undo' });
+
+  test('count for nothing while enough members live', () => {
+    expect(plan(heirs([1, 5], {}, PARTIAL))?.type).toBe('remove');
+  });
+
+  test('are gone back to when all nodes have ended, instead of a cold start, and that is told', () => {
+    expect(plan(heirs([1, 2, 3, 4, 5], {}, PARTIAL))).toEqual(undo(1, 2, 3, 4, 5));
+    const after = applyAll(MAP, [undo(1, 2, 3, 4, 5)]);
+    expect(groupOf(after)).toMatchObject({ inSync: lives(5, 2), lossGeneration: 1, loss: 'undone', undone: 1 });
+    expect(decodeMap(encodeMap(after))).toEqual(after);
+  });
+
+  test('put out who has lived on, once he has let go', () => {
+    const changes = heirs([3, 4, 5], {}, PARTIAL);
+    const observed = observe(MAP, 5, changes, { members: nodes(5), lossPolicy: 'reset' });
+    expect(planMapChange(MAP, observed)).toBeUndefined();
+    expect(planLetGo(MAP, observed).map(({ member }) => member)).toEqual([life(1), life(2)]);
+    const letGo = { report: { letGo: [{ group: 0, epoch: 1 }] } };
+    expect(plan({ ...changes, 1: letGo, 2: letGo })).toEqual(undo(3, 4, 5));
+  });
+
+  test('are not mixed with what was written at a stop, which may be ahead of them', () => {
+    const changes = { ...heirs([1, 2, 3], {}, PARTIAL), ...heirs([4]), 5: EMPTY };
+    expect(plan(changes)).toEqual(undo(1, 2, 3));
+    expect(applyMapCommand(MAP, undo(1, 2), 20)).toBe(MAP);
+  });
+
+  test('wait for silent members that would be enough by themselves', () => {
+    const map = { ...newMap(2, 2), groups: newMap(2, 2).groups.slice(0, 1) };
+    const changes = { ...heirs([1, 2], {}, PARTIAL), 3: SILENT, 4: SILENT };
+    expect(planMapChange(map, observe(map, 4, changes, { members: nodes(4) }))).toBeUndefined();
+  });
 });

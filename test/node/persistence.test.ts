@@ -21,7 +21,8 @@ beforeEach(() => {
 
 function under(maxBytes: number): Persistence {
   const node = { self: life(1, 3), dataFolder, maxBytes, logger: NULL_LOGGER };
-  return new Persistence({ ...node, persist: () => 'stop', heldBytes: () => 1, say: () => undefined });
+  const unused = { checkpoints: () => undefined, codecOf: () => expect.unreachable('there is no journal') };
+  return new Persistence({ ...node, ...unused, persist: () => 'stop', heldBytes: () => 1, say: () => undefined });
 }
 
 test('a disk is held against the memory cap from the start', async () => {
@@ -31,7 +32,7 @@ test('a disk is held against the memory cap from the start', async () => {
     await persistence.stop();
     lacks.push(lackOfDisk('n1', persistence.report));
   }
-  expect(lacks).toEqual([undefined, expect.stringMatching(/^n1 needs .* when it is stopped, and its disk has/)]);
+  expect(lacks).toEqual([undefined, expect.stringMatching(/^n1 needs .* for its values, and its disk has/)]);
 });
 
 test('values that do not fit under the cap keep the node from starting, and stay', async () => {

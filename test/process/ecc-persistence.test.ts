@@ -64,7 +64,7 @@ eccScene(
     await scene.until('the files are gone', () => scene.founders.every((id) => filesOf(scene, id).length === 0));
 
     // Nothing can be written under the name of a folder.
-    mkdirSync(join(folderOf(scene, 'n2'), 'unfinished'));
+    for (let group = 0; group < 12; group++) mkdirSync(join(folderOf(scene, 'n2'), `unfinished-${group}`));
     expect((await stopCluster(scene)).map((code) => code === 0)).toEqual([true, false, true]);
     expect(scene.node('n2').output).toContain('files of values could not be written');
     rmSync(folderOf(scene, 'n2'), { recursive: true });
@@ -93,7 +93,7 @@ eccScene(
   async (scene) => {
     await scene.startAll();
     await untilRedundant(scene);
-    expect((await scene.cli(['cluster', 'persist', 'everysec'])).stderr).toContain('stop or off');
+    expect((await scene.cli(['cluster', 'persist', 'hourly'])).stderr).toContain('off, stop, everysec or always');
     await scene.until('it is set', async () => (await scene.cli(['cluster', 'persist', 'off'])).exitCode === 0);
     await scene.until('all know', async () => (await scene.cli(['cluster', 'persist'])).stdout.startsWith('off:'));
     expect(await stopCluster(scene)).toEqual([0, 0, 0]);
@@ -101,6 +101,37 @@ eccScene(
     await startAgain(scene);
     await scene.node('n1').says('it begins empty');
     expect((await scene.cli(['cluster', 'persist'])).stdout).toMatch(/^off:/);
+  },
+  RS_2_1,
+);
+
+async function killAll(scene: Scene): Promise<void> {
+  for (const id of scene.founders) scene.node(id).signal('SIGKILL');
+  await exitCodes(scene);
+}
+
+eccScene(
+  'all nodes are killed at once: with `always` everything is back, with `everysec` what was flushed, and that is told',
+  async (scene) => {
+    await scene.startAll();
+    await fill(scene);
+    await scene.until('it is set', async () => (await scene.cli(['cluster', 'persist', 'always'])).exitCode === 0);
+    await setAll(scene, scene.client(), [['last', 'word']]);
+    await killAll(scene);
+    await startAgain(scene);
+    await expectAll(scene);
+    expect(await readAll(scene, scene.client(), ['last'])).toEqual(['word']);
+    expect((await scene.cli(['cluster', 'status'])).stdout).not.toContain('undone');
+    expect(new Set(filesOf(scene, 'n1').map((file) => statSync(file).mode & 0o777))).toEqual(new Set([0o600]));
+
+    await scene.until('it is set', async () => (await scene.cli(['cluster', 'persist', 'everysec'])).exitCode === 0);
+    await killAll(scene);
+    await startAgain(scene);
+    await expectAll(scene);
+    expect((await scene.cli(['cluster', 'status'])).stdout).toContain('may be undone');
+
+    await scene.until('it is set', async () => (await scene.cli(['cluster', 'persist', 'stop'])).exitCode === 0);
+    await scene.until('the files are gone', () => scene.founders.every((id) => filesOf(scene, id).length === 0));
   },
   RS_2_1,
 );

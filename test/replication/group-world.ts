@@ -265,6 +265,8 @@ export class GroupWorld {
         case 'segment-needed':
           this.rebuilds.rebuild(node, effect.position, effect.number);
           break;
+        case 'lacks-committed':
+          throw new Error(`${node.nodeId} lacks what is committed`);
         case 'misdirected':
         case 'roles-changed':
           break;

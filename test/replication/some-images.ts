@@ -1,4 +1,6 @@
-/** An image with something of every kind in it, which no single place has. */
+/** An image with something of every kind in it, which no single place has; and the same of a journal. */
+import { ByteWriter } from '../../src/base/byte-writer.js';
+import { type JournalRecord, writeRecord } from '../../src/replication/journal-codec.js';
 import type { GroupImage } from '../../src/replication/group-image.js';
 import { EMPTY_HEADER } from '../../src/replication/entry-codec.js';
 import { SegmentCandidates } from '../../src/replication/reusable-segments.js';
@@ -29,4 +31,27 @@ export function someImage(): GroupImage {
     },
     kept,
   };
+}
+
+export const SOME_RECORDS: readonly JournalRecord[] = [
+  { type: 'head', m: 2, previousBytes: 300 },
+  {
+    type: 'lives',
+    mapIndex: 9,
+    lives: [1, 2].map((each) => ({ incarnation: life(1, each).incarnation, isWhole: each > 1 })),
+  },
+  {
+    type: 'begin',
+    head: { clusterId: CLUSTER, nodeId: life(1).nodeId, mapIndex: 17, group: 3, place: 1, logStarts: [0, 5] },
+  },
+  { type: 'entry', group: 3, position: 1, entry: { index: 6, epoch: 4, bytes: Uint8Array.of(1, 2, 3) } },
+  { type: 'durable', group: 3, position: 1, index: 6 },
+  { type: 'cut', group: 3, name: { life: 2, serial: 1 } },
+  { type: 'revoke', group: 3 },
+];
+
+export function someRecords(): Uint8Array {
+  const writer = new ByteWriter();
+  for (const record of SOME_RECORDS) writeRecord(writer, record);
+  return writer.finish();
 }

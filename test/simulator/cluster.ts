@@ -1,4 +1,5 @@
 /** One cluster of a run with its clients, from its first start to its recovery; and what was wrong with it. */
+import { operationsOf } from '../checker/recorder.js';
 import { checkLinearizability, type CheckReport } from '../checker/check.js';
 import { kvModel, type KvInput, type KvResult, type KvState } from '../checker/kv-model.js';
 import { SimClient } from './client.js';
@@ -65,7 +66,9 @@ export class SimCluster {
   }
 
   checkHistory(): CheckReport<KvState, KvInput, KvResult> {
-    return checkLinearizability(kvModel, this.world.history.operations(), { maxStepsPerKey: MAX_CHECKER_STEPS });
+    const { history, mode } = this.world;
+    const operations = operationsOf(mode.judged?.(history.events()) ?? history.events());
+    return checkLinearizability(kvModel, operations, { maxStepsPerKey: MAX_CHECKER_STEPS });
   }
 
   /** What was wrong, the worst first; undefined for nothing. @param history what `checkHistory` gave */

@@ -48,7 +48,13 @@ export const ALL_STOPPED = 'all nodes stopped';
 /** They befall nodes that are stopped (ecc/value-folders.ts). */
 const STOP_FAULTS = ['killed while it writes its values', 'old values put back'] as const;
 
+/** In runs with journals, which are more than a third (scenario/ecc-parameters.ts). */
+export const POWER_CUT = 'power of all machines cut';
+export const DISK_FULL = 'disk of values full';
+const JOURNAL_FAULTS = [POWER_CUT, DISK_FULL, 'write of a journal torn'] as const;
+
 export type FaultKind =
+  | (typeof JOURNAL_FAULTS)[number]
   | (typeof RAFT_FAULTS)[number]
   | (typeof DATA_LINK_FAULTS)[number]
   | (typeof MEMORY_FAULTS)[number]
@@ -68,6 +74,7 @@ export const ECC_FAULTS: readonly FaultKind[] = [
   ZONE_CRASHED,
   ALL_STOPPED,
   ...STOP_FAULTS,
+  ...JOURNAL_FAULTS,
   FAULT_BEYOND_PROMISE,
 ];
 
@@ -91,6 +98,7 @@ const NOT_SCHEDULED: readonly FaultKind[] = [
   ZONE_CRASHED,
   ALL_STOPPED,
   ...STOP_FAULTS,
+  ...JOURNAL_FAULTS,
   FAULT_BEYOND_PROMISE,
 ];
 

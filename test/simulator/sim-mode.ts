@@ -2,6 +2,8 @@
  * What differs between the modes of dcache in a simulation: the data side of a process, what goes wrong, what has to hold. One
  * object a run: raft-mode.ts or ecc/ecc-mode.ts.
  */
+import type { KvInput, KvResult } from '../checker/kv-model.js';
+import type { HistoryEvent } from '../checker/recorder.js';
 import type { ControlActor } from '../../src/actors/control/control-actor.js';
 import type { ControlOptions, ControlParts, ControlRequests } from '../../src/actors/control/control-options.js';
 import type { ControlEvent } from '../../src/actors/control/events.js';
@@ -77,4 +79,6 @@ export interface SimMode {
   counts(): Readonly<Record<string, number>>;
   /** Called once, when the cluster has recovered. */
   checkAtEnd(): void;
+  /** The history as it has to be linearizable; left out: as it is. */
+  judged?(events: readonly HistoryEvent<KvInput, KvResult>[]): readonly HistoryEvent<KvInput, KvResult>[];
 }

@@ -74,22 +74,27 @@ export const DATA_MESSAGES: {
       commitIndex: number,
       entries: fc.array(fc.record({ epoch: number, bytes: data }), { maxLength: 5 }),
       askedBytes: number,
+      onDisk: fc.option(number),
     })
-    .map((append) => ({
+    .map(({ onDisk, ...append }) => ({
       ...append,
+      ...(onDisk !== null && { durableIndex: onDisk }),
       entries: append.entries.map((entry, i): LogEntry => ({ index: append.prevIndex + 1 + i, ...entry })),
     })),
-  'append-reply': fc.record({
-    type: type('append-reply'),
-    ...partition,
-    status: fc.constantFrom('matched', 'gap', 'not-yet', 'stale'),
-    epoch: number,
-    joinIndex: number,
-    index: number,
-    appliedIndex: number,
-    freeBytes: number,
-    pressure: fc.constantFrom(...PRESSURES),
-  }),
+  'append-reply': fc
+    .record({
+      type: type('append-reply'),
+      ...partition,
+      status: fc.constantFrom('matched', 'gap', 'not-yet', 'stale'),
+      epoch: number,
+      joinIndex: number,
+      index: number,
+      appliedIndex: number,
+      freeBytes: number,
+      pressure: fc.constantFrom(...PRESSURES),
+      onDisk: fc.option(number),
+    })
+    .map(({ onDisk, ...reply }) => ({ ...reply, ...(onDisk !== null && { flushedIndex: onDisk }) })),
   'transfer-begin': fc.record({
     type: type('transfer-begin'),
     ...partition,

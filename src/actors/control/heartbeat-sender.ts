@@ -52,6 +52,8 @@ export class HeartbeatSender {
   private readonly mainWatchdog: MainWatchdog;
   private report: DataReport;
   private isStopped = false;
+  /** A life may be put in the place of another only when the journal names it. The main thread reports nothing before (I31). */
+  private waitsForJournal: boolean;
   private toldTroubles = '[]';
   private answeredIn = 0;
   private readonly timer: CompanionTimer;
@@ -59,6 +61,7 @@ export class HeartbeatSender {
   constructor(parts: HeartbeatSenderParts) {
     this.parts = parts;
     this.report = { ...EMPTY_REPORT, resumes: parts.resumes ?? [] };
+    this.waitsForJournal = this.report.resumes.some(({ isJournaled }) => isJournaled);
     this.leases = new LeaseHolder(parts.self.incarnation);
     const { mainPulse, timings, latestMs, logger, scheduler } = parts;
     this.timer = new CompanionTimer(scheduler, { periodMs: timings.heartbeatMs, latestMs }, () => this.beat());
@@ -85,7 +88,8 @@ export class HeartbeatSender {
 
   /** What the main thread has to say from now on. What others wait for is told at once. */
   onReport(report: DataReport): void {
-    const isNew = !sameRequests(report, this.report);
+    const isNew = this.waitsForJournal || !sameRequests(report, this.report);
+    this.waitsForJournal = false;
     // Who is about to stop hands one group over after the other: the change of the map is its turn for the next.
     const isNextTurn = report.leaving && report.mapIndex > this.report.mapIndex;
     this.report = report;
@@ -118,7 +122,7 @@ export class HeartbeatSender {
     const { scheduler, self, zone } = this.parts;
     const leader = this.parts.leader();
     const nowMs = scheduler.nowMs();
-    if (this.isStopped) return;
+    if (this.isStopped || this.waitsForJournal) return;
     if (this.mainWatchdog.hangs(nowMs) || leader === 0) return;
     const sequence = this.leases.begin(nowMs);
     this.parts.send(leader, { ...this.report, ...self, zone, sequence, answeredIn: this.answeredIn });

@@ -50,6 +50,10 @@ export interface NodeParts {
   shortage(): DcacheError | undefined;
   readonly troubles: Troubles;
   giveBack(pending: PendingRequest): void;
+  /** Why nothing can be written now, while the journal waits for a disk that has failed. */
+  diskTrouble(): DcacheError | undefined;
+  /** What this node has read of that group from its disk is less than it had acknowledged. */
+  onOldDisk(group: number): void;
 }
 
 /** What LocalGroups adds for each of its groups. */

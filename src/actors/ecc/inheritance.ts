@@ -38,8 +38,11 @@ export class Inheritance {
 
   /** That this process could go on with. */
   get lives(): readonly SavedLife[] {
-    return [...this.images.values()].flatMap(({ group, lives }) =>
-      lives.map((incarnation) => ({ group, incarnation })),
+    return [...this.images.values()].flatMap(({ group, lives, journal }) =>
+      lives.map((incarnation) => {
+        const isPartial = journal?.partial.includes(incarnation) === true;
+        return { group, incarnation, isJournaled: journal !== undefined, isPartial };
+      }),
     );
   }
 
@@ -53,14 +56,15 @@ export class Inheritance {
       this.images.delete(id);
       if (group !== undefined && fitsPlace(image, group)) useful.set(id, image);
       else discard(image, this.pool);
-      this.onSpent(id);
+      // What the journal speaks for is the business of whoever goes on with that.
+      if (image.journal === undefined) this.onSpent(id);
     }
     return useful;
   }
 
   /** The process ends before they were decided on here. The map may have put it in all the same: they are all that it has acknowledged, too. */
   passOn(): readonly GroupImage[] {
-    const whole = [...this.images.values()].filter(({ lives }) => lives.length > 0);
+    const whole = [...this.images.values()].filter(({ lives, journal }) => lives.length > 0 && journal === undefined);
     return whole.map((image) => ({ ...image, lives: [...image.lives, this.self.incarnation] }));
   }
 }

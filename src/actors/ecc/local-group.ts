@@ -35,6 +35,8 @@ export class LocalGroup {
   /** By position, of what has ever been led here. */
   private readonly holds = new Map<number, NearHolds>();
   private readonly handOver: HandOver;
+  /** What waits here may have waited for the disk. */
+  private hasDiskNews = false;
 
   constructor(group: Group, replica: Replica, parts: GroupParts) {
     const { logger } = parts;
@@ -45,7 +47,8 @@ export class LocalGroup {
     const { spec, scheduler, links } = parts;
     const asking = { self: spec.self, k: spec.k, scheduler, send: links.send.bind(links) };
     this.confirmation = parts.confirmsReads ? new ReadConfirmation(group, asking) : undefined;
-    this.handOver = new HandOver({ group: group.id, replica, logger, services: () => this.led() });
+    const isStuck = (): boolean => parts.diskTrouble() !== undefined;
+    this.handOver = new HandOver({ group: group.id, replica, logger, services: () => this.led(), isStuck });
   }
 
   service(position: number): PartitionService | undefined {
@@ -94,6 +97,12 @@ export class LocalGroup {
     }
   }
 
+  /** The journal has more of the group, or an image of it has been cut. */
+  onDiskProgress(): void {
+    this.replica.onFlushed();
+    this.hasDiskNews = true;
+  }
+
   beginHandOver(epoch: number): void {
     this.handOver.begin(epoch, this.parts.scheduler.nowMs());
   }
@@ -118,6 +127,10 @@ export class LocalGroup {
     }
     if (rolesChanged) this.takeRoles();
     for (const position of committed) this.services[position]?.onProgress();
+    if (this.hasDiskNews) {
+      this.hasDiskNews = false;
+      for (const service of this.led()) if (service.isWaiting) service.onProgress();
+    }
     return { rolesChanged, handedOver: this.handOver.step(nowMs) };
   }
 
@@ -150,6 +163,8 @@ export class LocalGroup {
         return this.parts.links.send(effect.to, effect.message);
       case 'misdirected':
         return this.parts.metrics.counter('misdirected', {}).add();
+      case 'lacks-committed':
+        return this.parts.onOldDisk(this.id);
       case 'segment-needed':
         return this.recovery.onNeeded(effect.position, effect.number);
       default:
@@ -208,6 +223,7 @@ export class LocalGroup {
       },
       onRefused: () => metrics.counter('refusedWrites', {}).add(),
       shortage: () => this.parts.shortage() ?? this.parts.troubles.withoutMember({ group: this.id, position }),
+      diskTrouble: () => this.parts.diskTrouble(),
       onChanged: () => this.parts.pumpLater(this.id),
       giveBack: (pending) => this.parts.giveBack(pending),
     });
@@ -259,6 +275,8 @@ interface HandOverParts {
   readonly logger: Logger;
   /** Of the partitions that are led here. */
   services(): Iterable<Pick<PartitionService, 'drain' | 'resume' | 'isDrained'>>;
+  /** What is under way will not be committed here. */
+  isStuck?(): boolean;
 }
 
 /**
@@ -299,7 +317,7 @@ export class HandOver {
     const isOver = replica.epoch !== this.epoch;
     if (isOver) return this.end();
     if (this.hasLetGo) return false;
-    if ([...this.parts.services()].every(({ isDrained }) => isDrained)) {
+    if (this.parts.isStuck?.() === true || [...this.parts.services()].every(({ isDrained }) => isDrained)) {
       this.hasLetGo = true;
       replica.letGo(epoch);
       logger.info({ group, epoch, drainMs }, 'let go of a group as planned');

@@ -14,6 +14,7 @@ import type { GroupEpoch } from '../../cluster/heartbeat.js';
 import { TransferWatch, type TransferReport } from '../../recovery/transfer-watch.js';
 import { type GroupImage, heldBytesOf } from '../../replication/group-image.js';
 import type { DataMessage } from '../../replication/messages.js';
+import type { Checkpoints } from './disk/checkpoints.js';
 import type { GroupParts, NodeParts } from './group-parts.js';
 import type { Inheritance } from './inheritance.js';
 import { LocalGroup } from './local-group.js';
@@ -34,6 +35,8 @@ export interface LocalGroupsParts extends NodeParts {
   /** Another core, for tests. */
   readonly newReplica?: typeof newGroupReplica;
   readonly inheritance: Inheritance;
+  /** Undefined: nothing is written while the node runs. */
+  readonly checkpoints: Pick<Checkpoints, 'of' | 'close'> | undefined;
   /** Between two scrubs of everything that is here; 0: none by itself. */
   readonly scrubIntervalMs: number;
   /** A partition has, or has lost, its service here. */
@@ -151,16 +154,21 @@ export class LocalGroups {
   }
 
   onMap(map: ClusterMap, mapIndex: number): void {
-    const { spec, inheritance } = this.parts;
+    const { spec, inheritance, checkpoints } = this.parts;
     const images = inheritance.settle(spec.clusterId, map, mapIndex);
     for (const group of map.groups) this.leaveOldPlace(group);
     this.map = map;
     for (const group of map.groups) {
       const known = this.groups.get(group.id);
-      if (known !== undefined) known.onMap(group);
-      else if (placeOf(group, spec.self.nodeId) >= 0 && !inheritance.isOpen(group.id)) {
+      if (known !== undefined) {
+        checkpoints?.of(group.id).onMap(group);
+        known.onMap(group);
+      } else if (placeOf(group, spec.self.nodeId) >= 0 && !inheritance.isOpen(group.id)) {
+        const journal = checkpoints?.of(group.id);
+        journal?.onMap(group);
         const inherited = images.get(group.id);
-        const replica = (this.parts.newReplica ?? newGroupReplica)(group, { ...spec, inherited });
+        const replica = (this.parts.newReplica ?? newGroupReplica)(group, { ...spec, inherited, journal });
+        if (journal !== undefined) journal.isLacking = (inherited?.damaged ?? 0) > 0;
         this.lacksInherited ||= inherited !== undefined;
         this.groups.set(group.id, new LocalGroup(group, replica, this.groupParts));
       }
@@ -203,9 +211,20 @@ export class LocalGroups {
   private close(id: number): void {
     const left = this.groups.get(id);
     left?.close();
+    this.parts.checkpoints?.close(id);
     this.due = this.due.filter((group) => group !== left);
     this.groups.delete(id);
     this.listServices();
+  }
+
+  replica(group: number): Replica | undefined {
+    return this.groups.get(group)?.replica;
+  }
+
+  onDiskProgress(id: number): void {
+    const group = this.groups.get(id);
+    group?.onDiskProgress();
+    this.pumpLater(group);
   }
 
   letGo(group: number, epoch: number): void {

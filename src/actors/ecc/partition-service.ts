@@ -96,6 +96,8 @@ export interface PartitionServiceParts {
   onRefused(): void;
   /** Why waiting is of no use, for requests that cannot be decided now. */
   shortage(): DcacheError | undefined;
+  /** Why no write is taken, though reads are answered. */
+  diskTrouble?(): DcacheError | undefined;
   /** The log has grown: there is something to send. */
   onChanged(): void;
   /** Not decided here, to be routed anew. */
@@ -293,6 +295,8 @@ export class PartitionService {
     const request = this.withKeysNeeded(pending);
     // What has expired is removed before a scan.
     const mayChange = isWrite(request) || request.type === 'scan';
+    const refusal = isWrite(request) && !this.draining ? this.parts.diskTrouble?.() : undefined;
+    if (refusal !== undefined) return pending.failed(refusal);
     const isHeldUp = isWrite(request) && (primary.isFull || this.parts.shortage() !== undefined);
     if (!primary.serving || isHeldUp || (mayChange && this.draining)) return this.waitToAttempt(pending);
     switch (request.type) {
@@ -564,6 +568,9 @@ export class PartitionService {
     const { pending, reply, hasCommand } = answer;
     if (pending.settled) return releaseReply(reply);
     if (!areOver(answer.recalls)) return this.awaited.add(answer);
+    // Who ends all keys must not see them again after a power cut (I32).
+    const waitsForDisks = pending.request.type === 'flush' && primary.durableIndex < answer.index;
+    if (waitsForDisks) return this.wait(pending, () => this.answer(answer));
     const needsLease = !hasCommand || primary.isAlone;
     if (!primary.serving || (needsLease && !lease.isHeld)) {
       if (!pending.exposed) releaseReply(reply);

@@ -61,7 +61,7 @@ export class PartitionUpkeep {
 
   /** No value here needs a dictionary of a lower number, nor will any primary that follows find one (I21). 0: that is not known. */
   get packedFrom(): number {
-    return this.parts.primary.commitIndex >= this.lookedThroughIndex ? this.parts.repacking.clearedBelow : 0;
+    return this.parts.primary.durableIndex >= this.lookedThroughIndex ? this.parts.repacking.clearedBelow : 0;
   }
 
   /** To be called often. Returns whether there is more to do that should not wait. */

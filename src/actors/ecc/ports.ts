@@ -21,6 +21,7 @@ import type { PieceSizes } from '../data/upload-queue.js';
 import type { Haste } from '../recovery/rebuild-scheduler.js';
 import type { RebuildPool } from '../recovery/segment-solver.js';
 import type { Scheduler } from '../runtime/scheduler.js';
+import type { DiskParts } from './disk/checkpoints.js';
 import type { Inheritance } from './inheritance.js';
 import type { newGroupReplica } from './replica.js';
 
@@ -110,6 +111,8 @@ export interface ShardStoreParts extends ShardStoreEvents {
   readonly files: SnapshotFiles;
   /** What earlier lives have left on the disk; left out: nothing. */
   readonly inheritance?: Inheritance;
+  /** Left out: nothing is written while the node runs. */
+  readonly disk?: DiskParts;
   /** Most that this node sends to learners, bytes a second; Infinity: as fast as links take it. */
   readonly recoveryRate: number;
   /** For this node: everything that the data side holds. */

@@ -5,6 +5,7 @@ import { type Group, type GroupMember, placeOf } from '../../cluster/cluster-map
 import type { ValuePacker } from '../../compression/value-packer.js';
 import type { ErasureCodec } from '../../erasure/erasure-codec.js';
 import type { GroupHoldings } from '../../replication/group-image.js';
+import type { GroupJournal } from '../../replication/group-journal.js';
 import { GroupReplica } from '../../replication/group-replica.js';
 import type { NodeMemory, Pressure } from '../../replication/node-memory.js';
 import type { TransferPace } from '../../replication/transfer-pace.js';
@@ -34,6 +35,8 @@ export interface LedPartition {
   readonly isAlone: boolean;
   readonly lastIndex: number;
   readonly commitIndex: number;
+  /** No power cut undoes the entries up to here, where there are journals; else the commit index. */
+  readonly durableIndex: number;
   /** So much is uncommitted that no writes should be taken now. */
   readonly isFull: boolean;
   /**
@@ -95,6 +98,8 @@ export interface ReplicaSpec {
   readonly pace: TransferPace;
   /** Of one replica: what an earlier life has left of its place. */
   readonly inherited?: GroupHoldings | undefined;
+  /** Of one replica. */
+  readonly journal?: GroupJournal | undefined;
 }
 
 export function newGroupReplica(group: Group, spec: ReplicaSpec): Replica {

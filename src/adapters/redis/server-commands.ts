@@ -233,7 +233,10 @@ const SECTIONS: Readonly<Record<string, (client: RedisClient) => Section | Promi
     pubsub_clients: [...others].filter(({ isListening }) => isListening).length,
   }),
   memory: ({ node }) => memory(node),
-  persistence: () => ({ loading: 0, rdb_bgsave_in_progress: 0, aof_enabled: 0 }),
+  persistence: ({ node }) => ({
+    ...{ loading: 0, rdb_bgsave_in_progress: 0, aof_enabled: 0 },
+    loss_generation: node.service.topology.current.lossGenerations.reduce((sum, each) => sum + each, 0),
+  }),
   stats: ({ stats, node }) => ({
     total_connections_received: stats.connections,
     total_commands_processed: stats.calls,

@@ -1,9 +1,10 @@
 /** What a client needs of a cluster: nodes that answer, enough of them, and clocks that agree. */
+import { PERSISTS } from '../../cluster/members.js';
 import type { ClusterReport, NodeReport } from '../../service/cluster-report.js';
 import { parseAddress } from '../../base/address.js';
 import { asDcacheError, reasonOf, UnsafeAddress } from '../../base/errors.js';
 import { startCommand } from '../start-command.js';
-import { MORE_DISK, smallDisks, summary } from '../../service/status/sentences.js';
+import { MORE_DISK, diskTroubles, summary } from '../../service/status/sentences.js';
 import { checkCertificate, type ShownCertificate } from './certificate-checks.js';
 import { ok, problem, warning, type Finding } from './finding.js';
 
@@ -90,7 +91,7 @@ function checkService(report: ClusterReport): Finding {
 /** What a stop of all nodes would lose, though nobody has asked for that. */
 function checkStop(report: ClusterReport): Finding[] {
   const check = 'values after a stop';
-  const findings = smallDisks(report).map((lack) => warning(check, lack, MORE_DISK));
+  const findings = diskTroubles(report).map((lack) => warning(check, lack, MORE_DISK));
   const those = (persist: string | undefined): string =>
     report.nodes
       .filter(({ ecc }) => ecc !== undefined && ecc.persistence?.persist === persist)
@@ -100,8 +101,10 @@ function checkStop(report: ClusterReport): Finding[] {
     const message = `the release of ${those(undefined)} writes nothing to disk: a stop of all nodes empties the cluster`;
     findings.push(warning(check, message, 'upgrade one node after the other: dcache cluster restart'));
   }
-  if (those('off') !== '' && those('stop') !== '') {
-    findings.push(warning(check, `--persist is off at ${those('off')} only`, 'dcache cluster persist stop'));
+  const [weakest, ...stronger] = PERSISTS.filter((persist) => those(persist) !== '');
+  if (stronger.length > 0) {
+    const message = `--persist is ${weakest} at ${those(weakest)} only`;
+    findings.push(warning(check, message, `dcache cluster persist ${stronger.at(-1)}`));
   }
   return findings;
 }

@@ -216,9 +216,14 @@ export function toBeginEmpty(nodeId: string, report: ClusterReport, startCommand
   return [`start ${nodeId}: ${startCommand(row, report)}`, elsewhere(row)];
 }
 
+const READ_JOURNALS =
+  'first stop the nodes that have lived on, and start them: their journals count only then, and with k of them a group goes back by a second instead of being lost';
+
 function decisions(report: ClusterReport): readonly string[] {
   if (lostGroups(report).length > 0) {
+    const hasJournals = report.nodes.some(({ ecc }) => ecc?.persistence?.persist === 'everysec');
     return [
+      ...(hasJournals ? [READ_JOURNALS] : []),
       'more memories are gone, or more of what is there is damaged, than the code can bear. See what is lost, and go on without it: dcache cluster recover --accept-data-loss',
     ];
   }

@@ -59,16 +59,30 @@ export function recoveryLines(nodes: readonly NodeReport[]): readonly string[] {
 export const READS_VALUES = 'the node reads its values from its disk';
 export const MORE_DISK = 'give its data folder more room, or write nothing: dcache cluster persist off';
 
-/** "n2 needs 8.0 GiB for its values when it is stopped, and its disk has 1.2 GiB free"; undefined where there is room. */
+/** "n2 needs 8.0 GiB for its values, and its disk has 1.2 GiB free"; undefined where there is room. */
 export function lackOfDisk(nodeId: string, report: PersistenceReport | undefined): string | undefined {
   if (report === undefined || report.neededBytes <= report.freeBytes) return undefined;
   const [needed, free] = [presentBytes(report.neededBytes), presentBytes(report.freeBytes)];
-  return `${nodeId} needs ${needed} for its values when it is stopped, and its disk has ${free} free`;
+  return `${nodeId} needs ${needed} for its values, and its disk has ${free} free`;
 }
 
-/** One for each node that lacks room. */
-export function smallDisks({ nodes }: ClusterReport): readonly string[] {
-  return nodes.flatMap(({ nodeId, ecc }) => lackOfDisk(nodeId, ecc?.persistence) ?? []);
+/** One for each node that lacks room, or cannot write. */
+export function diskTroubles({ nodes }: ClusterReport): readonly string[] {
+  return nodes.flatMap(({ nodeId, ecc }) => {
+    const { failure = '', persist } = ecc?.persistence ?? {};
+    if (failure === '') return lackOfDisk(nodeId, ecc?.persistence) ?? [];
+    const follows = persist === 'always' ? 'it acknowledges only what is there' : 'it goes on from memory';
+    return `${nodeId} cannot write its values to its disk (${failure}): ${follows}`;
+  });
+}
+
+export const UNDONE = 'more than m nodes ended at once: what was written in the last second before that may be undone';
+export const TAKE_NOTE = 'take note of it: dcache cluster recover --acknowledge-loss';
+
+/** Of groups that have gone back to their disks, until somebody has taken note; undefined: none has. */
+export function undoneSentence({ map }: ClusterReport): string | undefined {
+  const count = map?.groups.filter(({ loss }) => loss === 'undone').length ?? 0;
+  return count === 0 ? undefined : `${UNDONE}, in ${count} of ${map?.groups.length} groups`;
 }
 
 /** "2 places of n3 wait: no other node has room for them under its --max-memory"; one for each node that is gone, or would be if it stayed away. */

@@ -41,6 +41,10 @@ export class FakePartition implements LedPartition {
     });
   }
 
+  get durableIndex(): number {
+    return this.commitIndex;
+  }
+
   change<Result>(work: () => Result): { readonly result: Result; readonly index: number } {
     if (!this.serving) throw new Error('changed while it does not serve');
     const result = work();

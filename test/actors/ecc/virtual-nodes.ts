@@ -10,7 +10,12 @@ import { DcacheError } from '../../../src/base/errors.js';
 import type { NodeId } from '../../../src/base/ids.js';
 import { NULL_LOGGER } from '../../../src/base/log.js';
 import type { ClusterMap, GroupMember } from '../../../src/cluster/cluster-map.js';
-import type { DataReport } from '../../../src/cluster/heartbeat.js';
+import { DISK_RULES } from '../../../src/actors/ecc/disk/value-disk.js';
+import { Inheritance } from '../../../src/actors/ecc/inheritance.js';
+import type { Persist } from '../../../src/cluster/members.js';
+import { STANDARD_LAYOUT } from '../../../src/store/layout.js';
+import { MemoryDisk, ValueFiles } from '../../support/memory-disk.js';
+import type { DataReport, SavedLife } from '../../../src/cluster/heartbeat.js';
 import type { ClusterView } from '../../../src/cluster/view.js';
 import { erasureCode } from '../../../src/erasure/erasure-code.js';
 import { ErasureCodec } from '../../../src/erasure/erasure-codec.js';
@@ -39,10 +44,29 @@ export class VirtualNode {
   isUp = true;
   /** By group. */
   readonly replicas: Replica[] = [];
+  readonly values: ValueFiles;
+  readonly disk: MemoryDisk;
+  /** That it could go on with when it began. */
+  readonly saved: readonly SavedLife[];
 
-  constructor(nodes: VirtualNodes, number: number, memoryRules: MemoryRules, incarnation = 1) {
+  constructor(
+    nodes: VirtualNodes,
+    number: number,
+    memoryRules: MemoryRules,
+    incarnation = 1,
+    values = new ValueFiles(),
+  ) {
     this.self = life(number, incarnation);
+    this.values = values;
+    this.disk = new MemoryDisk(values, (task) => nodes.scheduler.after(nodes.flushMs, task));
+    const inheritance = new Inheritance(this.self, (group) => values.images.delete(group));
+    const codecOf = (k: number, m: number): ErasureCodec => new ErasureCodec(erasureCode(k, m), loopKernel);
+    const { images, journal } = values.read({ pool: inheritance.pool, layout: STANDARD_LAYOUT, codecOf });
+    for (const image of images) inheritance.add(image);
+    this.saved = inheritance.lives;
     this.side = new ShardStore({
+      inheritance,
+      disk: { disk: this.disk, rules: nodes.diskRules, persist: () => nodes.persist },
       self: this.self,
       scheduler: nodes.scheduler,
       wallMs: () => 1_000_000 + nodes.scheduler.nowMs(),
@@ -63,7 +87,7 @@ export class VirtualNode {
       metrics: NULL_METRICS,
       logger: NULL_LOGGER,
       openCoding: (k, m) => {
-        const codec = new ErasureCodec(erasureCode(k, m), loopKernel);
+        const codec = codecOf(k, m);
         return { codec, pool: { run: (job) => Promise.resolve(runRebuild(codec, job)) } };
       },
       newReplica: (group, spec) => {
@@ -79,6 +103,8 @@ export class VirtualNode {
       onSnapshotWritten: (written) => this.written.push(written),
       onFailure: (error) => this.failures.push(error),
     });
+    if (journal !== undefined) this.side.checkpoints?.continueFrom(journal);
+    this.side.checkpoints?.open();
   }
 }
 
@@ -86,6 +112,11 @@ export type Outcome = KvReply | DcacheError | undefined;
 
 export class VirtualNodes {
   readonly scheduler = new VirtualScheduler();
+  persist: Persist = 'stop';
+  /** That a disk takes for each thing. */
+  flushMs = 5;
+  readonly diskRules = { ...DISK_RULES };
+  clusterVersion = 1;
   readonly nodes: VirtualNode[];
   /** How many messages of each type were sent. */
   readonly sent = new Map<DataMessage['type'], number>();
@@ -115,7 +146,7 @@ export class VirtualNodes {
         needed: 2,
         up: this.nodes.length,
         missing: [],
-        clusterVersion: 1,
+        clusterVersion: this.clusterVersion,
         heldBackBy: [],
         redisClusterAddresses: [],
       },
@@ -156,6 +187,16 @@ export class VirtualNodes {
     node.side.start(this.linksOf(node));
     await this.tellMap(index, map);
     for (const { side, self, isUp } of this.nodes) if (isUp && self !== node.self) side.onIncoming(node.self);
+  }
+
+  /** The power of a node is cut, and its next life reads these files; by default its own. */
+  restart(number: number, values = new ValueFiles(this.node(number).values)): VirtualNode {
+    const { incarnation } = this.node(number).self;
+    this.kill(number);
+    const node = new VirtualNode(this, number, this.rules(number), incarnation + 1, values);
+    this.nodes[number - 1] = node;
+    node.side.start(this.linksOf(node));
+    return node;
   }
 
   async execute(number: number, request: KvRequest, ms = 200): Promise<KvReply | DcacheError | undefined> {

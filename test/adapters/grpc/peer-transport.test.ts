@@ -171,7 +171,7 @@ describe.each([
     packedFrom: 4,
     leaving: true,
     halting: true,
-    resumes: [{ group: 2, incarnation: 2 ** 47 }],
+    resumes: [{ group: 2, incarnation: 2 ** 47, isJournaled: true, isPartial: true }],
     refillPaused: true,
     damaged: [{ group: 3, epoch: 4 }],
   };

@@ -49,8 +49,13 @@ export interface DcacheSystem extends System {
   readonly cluster: ProcessCluster;
 }
 
-/** @param program `bin/dcache` of another build */
-export async function startDcache(mode: Mode, tls?: TlsFiles, program?: string): Promise<DcacheSystem> {
+/** @param program `bin/dcache` of another build. @param more of all nodes */
+export async function startDcache(
+  mode: Mode,
+  tls?: TlsFiles,
+  program?: string,
+  more: NodeFlags = {},
+): Promise<DcacheSystem> {
   const shape = mode === 'ecc' ? eccShape(RS_2_1) : raftShape(RS_2_1);
   const cluster = new ProcessCluster(shape);
   if (program !== undefined) cluster.programOf = () => program;
@@ -61,7 +66,8 @@ export async function startDcache(mode: Mode, tls?: TlsFiles, program?: string):
     await cluster.plan(...cluster.founders);
     const safe: NodeFlags = tls === undefined ? {} : { 'tls-cert': tls.cert, 'tls-key': tls.key, 'tls-ca': tls.ca };
     if (tls !== undefined) cluster.credentials = { tls: { ca: readFileSync(tls.ca) } };
-    const start = (id: string, i: number) => cluster.start(id, { 'redis-listen': `127.0.0.1:${ports[i]}`, ...safe });
+    const start = (id: string, i: number) =>
+      cluster.start(id, { 'redis-listen': `127.0.0.1:${ports[i]}`, ...safe, ...more });
     await Promise.all(cluster.founders.map(start));
     await cluster.untilServing();
   } catch (error) {

@@ -23,7 +23,14 @@ import { cutSnapshot, SnapshotLoader } from '../../../src/store/snapshot.js';
 import { decodeFrame, encodeHeader, encodeSegment, type StoreFrame } from '../../../src/store/snapshot-frames.js';
 import { CLUSTER } from '../../cluster/some-members.js';
 import { entry, snapshotAt } from '../../raft/raft-log-contract.js';
-import { someImage } from '../../replication/some-images.js';
+import { ByteWriter } from '../../../src/base/byte-writer.js';
+import {
+  finishFrame,
+  FRAME_HEAD_BYTES,
+  framesIn as journalFramesIn,
+  recordsIn,
+} from '../../../src/replication/journal-codec.js';
+import { someImage, someRecords } from '../../replication/some-images.js';
 import { fileOf, imageIn } from '../../support/images.js';
 import { patterned, SEED, SMALL_LAYOUT, smallStore } from '../../store/store-fixture.js';
 import { someKey, someValue, someWrite } from '../../support/request-arbitraries.js';
@@ -223,6 +230,20 @@ export const STORE_TARGETS: readonly Target[] = [
     group: 'store',
     specimens: fc.constant(fileOf(someImage())),
     read: (file) => void imageIn(file, { pool: new SlabPool(), layout: SMALL_LAYOUT }),
+    isRefusal: isMalformed,
+  },
+  {
+    name: 'records of a journal',
+    group: 'store',
+    specimens: fc.constant(someRecords()),
+    read: (payload) => void Array.from(recordsIn(payload)),
+    isRefusal: isMalformed,
+  },
+  {
+    name: 'file of a journal',
+    group: 'store',
+    specimens: fc.constant(finishFrame(new ByteWriter().skip(FRAME_HEAD_BYTES).raw(someRecords()), 1, 0)),
+    read: (file) => void journalFramesIn(1, Uint8Array.from(file)),
     isRefusal: isMalformed,
   },
   formatTarget({

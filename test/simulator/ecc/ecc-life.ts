@@ -12,6 +12,8 @@ export interface EccLifeParts {
   readonly self: GroupMember;
   readonly thread: SimThread;
   readonly inheritance: Inheritance;
+  /** Newest that is committed anywhere. */
+  readonly newestMap: () => ClusterMap;
   /** The newest grant, as it is published. */
   readonly readGrant: LeaseReaderParts['readGrant'];
 }
@@ -30,10 +32,12 @@ export class EccLife {
   /** A reader of its own: looking at the lease must not change what the main thread knows of it. */
   private readonly lease: LeaseReader;
   private turnsSeen = 0;
+  private readonly newestMap: () => ClusterMap;
   /** By group and position: what `states` gave last, since checkers ask after every turn. */
   private readonly seen: (PartitionSeen | undefined)[] = [];
 
-  constructor({ host, self, thread, inheritance, readGrant }: EccLifeParts) {
+  constructor({ host, self, thread, inheritance, newestMap, readGrant }: EccLifeParts) {
+    this.newestMap = newestMap;
     this.inheritance = inheritance;
     this.host = host;
     this.self = self;
@@ -70,7 +74,10 @@ export class EccLife {
   /** Everything that it holds of partitions, in whatever role. */
   states(): readonly PartitionSeen[] {
     const found: PartitionSeen[] = [];
+    const newest = this.newestMap().groups;
     for (const [group, replica] of this.replicas) {
+      // It has lived on, and has not heard yet that the others have gone back to their disks.
+      if (this.map.groups[group]?.undone !== newest[group]?.undone) continue;
       for (let position = 0; position < this.map.k; position++) {
         const state = replica.state(position);
         if (state === undefined) continue;

@@ -36,6 +36,7 @@ export function eccMishaps(mode: EccMode): readonly Mishap[] {
     ...flippedBits(mode),
     ...severalAtOnce(mode),
     allStopped(mode),
+    ...mode.powerCuts.mishaps,
     beyondPromise(mode),
   ];
 }
@@ -163,6 +164,8 @@ function flippedBit(
     strike: ({ world, prng }, chosen) => {
       // What is left after such a loss is counted to the last shard.
       if (world.parameters.strikes.some(({ fault }) => fault === FAULT_BEYOND_PROMISE)) return false;
+      // Checkers know a flipped bit by the memory that it is in, and images would take it along.
+      if (world.parameters.ecc?.journals !== undefined) return false;
       const flip = (triesLeft: number): void => {
         for (const victim of [chosen, ...world.nodes]) {
           const life = mode.plane(victim.host)?.life;

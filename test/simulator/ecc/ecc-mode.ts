@@ -39,6 +39,7 @@ import { checkHeir, checkShares } from './invariants/share-checker.js';
 import { ShardChecker } from './invariants/shard-checker.js';
 import { StateChecker } from './invariants/state-checker.js';
 import { LossOracle } from './loss-oracle.js';
+import { PowerCuts } from './power-cuts.js';
 import { SegmentFlips } from './segment-flips.js';
 import { unevenZones } from './sim-zones.js';
 import { ValueFolders } from './value-folders.js';
@@ -62,6 +63,7 @@ const COUNTED_COMMANDS = [
   'replace-holder',
   'begin-move',
   'resume',
+  'undo',
 ] as const;
 
 const { kernel } = chooseKernel();
@@ -71,6 +73,7 @@ export class EccMode implements SimMode, EccCluster {
   readonly mishaps: readonly Mishap[];
   readonly net: DataNet;
   readonly oracle: LossOracle;
+  readonly powerCuts: PowerCuts;
   readonly flips = new Flips();
   readonly segmentFlips = new SegmentFlips();
   private readonly world: World;
@@ -121,7 +124,7 @@ export class EccMode implements SimMode, EccCluster {
       hostAt: (address) => world.hostAt(address),
       fail: (invariant, details) => this.fail(invariant, details),
     });
-    this.folders = new ValueFolders(world, ecc.layout, this.prng.fork());
+    this.folders = new ValueFolders(world, ecc, this.codec, this.prng.fork());
     this.leases = new LeaseChecker(this, !ecc.clocksStandStill);
     const isTakenOut = (host: string): boolean =>
       world.nodes.some((node) => node.host === host && node.hasBeenTakenOut);
@@ -134,7 +137,6 @@ export class EccMode implements SimMode, EccCluster {
       fail,
     });
     this.oracle = new LossOracle(world, this);
-    this.mishaps = eccMishaps(this);
     this.caps = new CapChecker(this, world.faults);
     this.evictions = new Evictions(world, this.keysToRead);
     this.logs = new LogChecker(this, ({ group, name }, entry) => {
@@ -142,6 +144,12 @@ export class EccMode implements SimMode, EccCluster {
       this.evictions.onCommitted(name, entry);
       this.sealed.onCommitted(name, entry);
     });
+    this.powerCuts = new PowerCuts({
+      ...{ world, cluster: this, folders: this.folders, logs: this.logs, oracle: this.oracle },
+      plane: (host) => this.planes.get(host),
+      onUndone: (name, index) => this.states.undoBehind(name, index),
+    });
+    this.mishaps = eccMishaps(this);
     this.losses = new DeclaredLosses(world, this, this.keysToRead);
     this.maps = new MapChecker({
       fail: (invariant, details) => this.fail(invariant, details),
@@ -155,6 +163,7 @@ export class EccMode implements SimMode, EccCluster {
         this.leases.onMapChange(change);
         this.absences.onMapChange(change);
         this.losses.onMapChange(change);
+        this.powerCuts.onMapChange(change);
         this.oracle.look();
       },
     });
@@ -196,7 +205,7 @@ export class EccMode implements SimMode, EccCluster {
   }
 
   isOnDisk(group: Group, member: GroupMember): boolean {
-    return this.folders.has(group, member);
+    return this.folders.has(group, member) || this.powerCuts.counts(group, member);
   }
 
   fail(invariant: string, details: string): void {
@@ -216,7 +225,8 @@ export class EccMode implements SimMode, EccCluster {
   newPlane(parts: PlaneParts): PlaneSetup {
     const { world, ecc, net, codec, logs, shards, folders } = this;
     const onRebuild = (): void => void this.rebuilds++;
-    const plane = new EccSimPlane({ world, ecc, net, codec, logs, shards, folders, onRebuild }, parts);
+    const known = { newestMap: () => this.map, persistAt: (lateMs: number) => this.powerCuts.persistAt(lateMs) };
+    const plane = new EccSimPlane({ world, ecc, net, codec, logs, shards, folders, onRebuild, ...known }, parts);
     this.planes.set(parts.host, plane);
     this.onLives();
     return plane.setup;
@@ -263,6 +273,7 @@ export class EccMode implements SimMode, EccCluster {
     this.logs.onEnded(plane.life);
     // Checkers know a flipped bit by the memory that it is in.
     if (!this.oracle.isDamaged(host)) plane.save(this.oracle.needs(host));
+    this.powerCuts.onEnded(plane.life);
     this.flips.onEnded(host);
     this.segmentFlips.onEnded(host);
     this.planes.delete(host);
@@ -272,6 +283,10 @@ export class EccMode implements SimMode, EccCluster {
 
   get ended(): string | undefined {
     return this.oracle.beyondPromise ?? this.tooSmall;
+  }
+
+  judged(events: ReturnType<World['history']['events']>): ReturnType<World['history']['events']> {
+    return this.powerCuts.judged(events);
   }
 
   get keysToRead(): readonly string[] {
@@ -285,6 +300,7 @@ export class EccMode implements SimMode, EccCluster {
       this.caps.check(life);
       this.sealed.look(life);
       this.logs.check(life);
+      this.powerCuts.check(life);
       this.releases.check(life);
       this.states.check(life);
       this.parity.check(life);
@@ -374,6 +390,7 @@ export class EccMode implements SimMode, EccCluster {
       'segments rebuilt for requests': this.rebuilds,
       ...this.census.counts(),
       ...this.losses.counts(),
+      'partitions with entries undone': this.powerCuts.entriesUndone,
       'segments rebuilt from sets of survivors': this.decodability.rebuilds,
     };
   }

@@ -1,4 +1,9 @@
 /** The data side of one life in ecc mode: the objects of the real node on simulated links, clocks and codec pool. */
+import type { Checkpoints } from '../../../src/actors/ecc/disk/checkpoints.js';
+import type { ClusterMap } from '../../../src/cluster/cluster-map.js';
+import type { Persist } from '../../../src/cluster/members.js';
+import type { MemoryDisk } from '../../support/memory-disk.js';
+import { diskRulesOf } from './power-cuts.js';
 import type { Holdable } from '../../../src/actors/ecc/near-holds.js';
 import { NULL_METRICS } from '../../../src/base/metrics.js';
 import { leasePublisher, leaseReader, newLeaseMemory } from '../../../src/actors/control/lease-memory.js';
@@ -79,6 +84,9 @@ export interface EccPlaneParts {
   readonly logs: LogChecker;
   readonly shards: ShardChecker;
   readonly folders: ValueFolders;
+  readonly newestMap: () => ClusterMap;
+  /** As a node knows it, who hears of a change so much later. */
+  readonly persistAt: (lateMs: number) => Persist;
   /** A segment is rebuilt because somebody needs it. */
   readonly onRebuild: () => void;
 }
@@ -87,25 +95,36 @@ export class EccSimPlane implements SimPlane {
   readonly life: EccLife;
   readonly links: SimDataLinks;
   readonly setup: PlaneSetup;
+  readonly disk: MemoryDisk;
+  readonly checkpoints: Checkpoints;
   /** The process ends: it writes its values if it was stopped. */
   readonly save: (isNeeded: boolean) => void;
+  private readonly persistNow: () => Persist;
   private readonly side: ShardStore;
   private isStopped = false;
 
-  constructor({ world, ecc, net, codec, logs, shards, folders, onRebuild }: EccPlaneParts, parts: PlaneParts) {
+  constructor(shared: EccPlaneParts, parts: PlaneParts) {
+    const { world, ecc, net, codec, logs, shards, folders, newestMap, onRebuild } = shared;
     const { host, speaker, thread, prng, clock, disk } = parts;
     const memoryRules = folders.memoryRulesFor(disk, parts.memoryRules);
     const { nodeId, incarnation } = speaker;
     assert(isIncarnation(incarnation), 'an incarnation is drawn from its range');
     const self = { nodeId, incarnation };
     const memory = newLeaseMemory();
-    const inheritance = folders.read(disk, self);
-    this.life = new EccLife({ host, self, thread, inheritance, readGrant: leaseReader(memory) });
+    const { inheritance, journal, disk: values } = folders.open(disk, self, thread);
+    const lateMs = ecc.journals === undefined ? 0 : prng.between(0, 100);
+    this.disk = values;
+    this.persistNow = () => shared.persistAt(lateMs);
+    this.life = new EccLife({ host, self, thread, inheritance, newestMap, readGrant: leaseReader(memory) });
     this.save = (isNeeded) => {
-      if (this.isStopped) folders.write(disk, this.side.bequeath(), isNeeded);
+      if (this.isStopped) return folders.write(disk, values, this.checkpoints, this.side.bequeath(), isNeeded);
+      // Nothing goes on of a process that is dead.
+      this.checkpoints.stop();
+      folders.cutPower(disk, values);
     };
     this.side = new ShardStore({
       inheritance,
+      disk: { disk: values, rules: diskRulesOf(ecc.journals), persist: this.persistNow },
       self,
       scheduler: thread,
       wallMs: () => clock.nowMs(),
@@ -159,7 +178,11 @@ export class EccSimPlane implements SimPlane {
         shards.onDelivery(from, messages);
       },
     });
+    assert(this.side.checkpoints !== undefined, 'it has a disk');
+    this.checkpoints = this.side.checkpoints;
+    if (journal !== undefined) this.checkpoints.continueFrom(journal);
     this.side.start(this.links);
+    this.checkpoints.open();
     this.setup = {
       plane: this,
       controlOptions: {
@@ -187,6 +210,10 @@ export class EccSimPlane implements SimPlane {
 
   holdable(key: Uint8Array): Holdable | undefined {
     return this.side.holdable(key);
+  }
+
+  get persist(): Persist {
+    return this.persistNow();
   }
 
   get map(): SimPlane['map'] {

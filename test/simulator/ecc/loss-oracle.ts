@@ -62,6 +62,10 @@ export class LossOracle {
     });
   }
 
+  isDoomed(host: string): boolean {
+    return this.doomed.has(host);
+  }
+
   isDamaged(host: string): boolean {
     return (this.damaged.get(host) ?? 0) > 0;
   }

@@ -1,83 +1,131 @@
 /**
- * What simulated nodes write when they are stopped, and what befalls it: a process is killed while it writes, somebody puts an old folder back, a
- * file that is spent is still there. None of that takes from a group what it cannot do without.
+ * What simulated nodes write while they run and when they are stopped, and what befalls it: a process is killed while it writes, somebody puts an old
+ * folder back, a file that is spent is still there, a write is torn. None of that takes from a group what it cannot do without.
  */
+import type { Checkpoints } from '../../../src/actors/ecc/disk/checkpoints.js';
 import { Inheritance } from '../../../src/actors/ecc/inheritance.js';
 import type { Prng } from '../../../src/base/prng.js';
 import type { Group, GroupMember } from '../../../src/cluster/cluster-map.js';
+import type { ErasureCodec } from '../../../src/erasure/erasure-codec.js';
 import type { GroupImage } from '../../../src/replication/group-image.js';
-import type { SegmentLayout } from '../../../src/store/layout.js';
+import type { ReadImage } from '../../../src/replication/image-codec.js';
+import type { ReadJournal, ReplayParts } from '../../../src/replication/journal-replay.js';
 import type { MemoryRules } from '../../../src/store/memory-cap.js';
-import { fileOf, imageIn } from '../../support/images.js';
+import { SlabPool } from '../../../src/store/slab-pool.js';
+import { fileOf } from '../../support/images.js';
+import { MemoryDisk, ValueFiles } from '../../support/memory-disk.js';
 import type { SimDisk } from '../disk.js';
+import type { EccParameters } from '../scenario/ecc-parameters.js';
+import type { SimThread } from '../thread.js';
 import type { World } from '../world.js';
 
-interface ValueFile {
-  readonly bytes: Uint8Array;
-  readonly lives: readonly number[];
+interface Folder {
+  files: ValueFiles;
+  /** By group: what the last process to end has left. */
+  left: ReadonlyMap<number, ReadImage>;
+  /** As it was after each stop. */
+  readonly backups: ValueFiles[];
+  memoryRules?: MemoryRules;
 }
 
-interface Folder {
-  /** By group. */
-  files: Map<number, ValueFile>;
-  /** As it was after each stop. */
-  readonly backups: ReadonlyMap<number, ValueFile>[];
-  memoryRules?: MemoryRules;
+export interface OpenFolder {
+  readonly inheritance: Inheritance;
+  readonly journal: ReadJournal | undefined;
+  readonly disk: MemoryDisk;
 }
 
 export class ValueFolders {
   private readonly world: World;
-  private readonly layout: SegmentLayout;
+  private readonly ecc: EccParameters;
+  private readonly codec: ErasureCodec;
   private readonly prng: Prng;
   private readonly folders = new WeakMap<SimDisk, Folder>();
 
-  constructor(world: World, layout: SegmentLayout, prng: Prng) {
+  constructor(world: World, ecc: EccParameters, codec: ErasureCodec, prng: Prng) {
     this.world = world;
-    this.layout = layout;
+    this.ecc = ecc;
+    this.codec = codec;
     this.prng = prng;
   }
 
-  /** Whether the disk of its node has all that the member has acknowledged in the group. */
-  has({ id }: Group, { nodeId, incarnation }: GroupMember): boolean {
+  /** What a member that has ended has left of the group on the disk of its node, whole or not. */
+  imageOf({ id }: Group, { nodeId, incarnation }: GroupMember): ReadImage | undefined {
     const disk = this.world.nodes.find(({ host }) => host === nodeId)?.disk;
-    return disk !== undefined && this.of(disk).files.get(id)?.lives.includes(incarnation) === true;
+    const image = disk && this.of(disk).left.get(id);
+    return image?.lives.includes(incarnation) === true ? image : undefined;
+  }
+
+  /** Whether that is all that it has acknowledged. */
+  has(group: Group, member: GroupMember): boolean {
+    const image = this.imageOf(group, member);
+    return image !== undefined && image.journal?.partial.includes(member.incarnation) !== true;
   }
 
   /** A real node refuses to start with a cap below its values. */
   memoryRulesFor(disk: SimDisk, drawn: MemoryRules): MemoryRules {
     const folder = this.of(disk);
-    if (folder.backups.length === 0) folder.memoryRules = drawn;
+    if (folder.backups.length === 0 && folder.left.size === 0) folder.memoryRules = drawn;
     return folder.memoryRules ?? drawn;
   }
 
-  read(disk: SimDisk, self: GroupMember): Inheritance {
-    const { files } = this.of(disk);
+  open(machine: SimDisk, self: GroupMember, thread: SimThread): OpenFolder {
+    const { files } = this.of(machine);
+    const prng = this.prng.fork();
+    const maxMs = this.ecc.journals?.maxFlushMs ?? 0;
+    const disk = new MemoryDisk(files, (task) => thread.after((maxMs * prng.between(1, 100)) / 100, task));
     const inheritance = new Inheritance(self, (group) => {
-      if (this.prng.chance(1, 2)) files.delete(group);
+      if (this.prng.chance(1, 2)) files.images.delete(group);
     });
-    for (const { bytes } of files.values())
-      inheritance.add(imageIn(bytes, { pool: inheritance.pool, layout: this.layout }));
-    return inheritance;
+    const { images, journal } = files.read(this.partsWith(inheritance.pool));
+    for (const image of images) inheritance.add(image);
+    return { inheritance, journal, disk };
   }
 
-  /** @param isNeeded some group could not do without it */
-  write(disk: SimDisk, images: readonly GroupImage[], isNeeded: boolean): void {
+  /** Of a process that was stopped. @param isNeeded some group could not do without it */
+  write(machine: SimDisk, disk: MemoryDisk, from: Checkpoints, all: readonly GroupImage[], isNeeded: boolean): void {
     const { prng, world } = this;
-    const folder = this.of(disk);
+    const folder = this.of(machine);
+    disk.isFull = false;
+    const { others: images, closed } = from.finish(all);
+    disk.hurry();
+    closed.catch((error: unknown) => world.onDefect('a disk', error));
     const isKilled = !isNeeded && images.length > 0 && prng.chance(1, 5);
     if (isKilled) world.faults.add('killed while it writes its values');
     for (const image of isKilled ? images.slice(0, prng.below(images.length)) : images) {
-      folder.files.set(image.group, { bytes: fileOf(image), lives: image.lives });
+      folder.files.images.set(image.group, fileOf(image));
     }
     if (!isNeeded && folder.backups.length > 0 && prng.chance(1, 3)) {
       world.faults.add('old values put back');
-      folder.files = new Map(prng.pick(folder.backups));
+      folder.files = new ValueFiles(prng.pick(folder.backups));
     }
-    folder.backups.push(new Map(folder.files));
+    folder.backups.push(new ValueFiles(folder.files));
+    this.look(folder);
+  }
+
+  /** Of one that was not. */
+  cutPower(machine: SimDisk, disk: MemoryDisk): void {
+    if (disk.cutPower(this.prng)) this.world.faults.add('write of a journal torn');
+    if (this.ecc.journals !== undefined) this.look(this.of(machine));
+  }
+
+  wipe(machine: SimDisk): void {
+    const folder = this.of(machine);
+    folder.files = new ValueFiles();
+    this.look(folder);
+  }
+
+  private look(folder: Folder): void {
+    const { images, damagedFiles } = folder.files.read(this.partsWith(new SlabPool()));
+    if (damagedFiles.length > 0) this.world.invariants.fail('I31: a power cut damages no journal', damagedFiles.join());
+    folder.left = new Map(images.map((image) => [image.group, image]));
+  }
+
+  private partsWith(pool: SlabPool): ReplayParts {
+    return { pool, layout: this.ecc.layout, codecOf: () => this.codec };
   }
 
   private of(disk: SimDisk): Folder {
-    const folder = this.folders.get(disk) ?? { files: new Map(), backups: [] };
+    const folder = this.folders.get(disk) ?? { files: new ValueFiles(), left: new Map(), backups: [] };
     this.folders.set(disk, folder);
     return folder;
   }

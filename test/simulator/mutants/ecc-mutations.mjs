@@ -3,6 +3,7 @@
  * 'group'` are hunted in one group under random interleavings (test/replication/group-world.ts), those with `world: 'leases'` in a
  * cluster of nothing but leases and maps (test/cluster/lease-simulation.ts).
  */
+import { JOURNAL_MUTATIONS } from './journal-mutations.mjs';
 import { NEAR_MUTATIONS } from './near-mutations.mjs';
 
 /** @type {readonly import('./mutations.mjs').Mutation[]} */
@@ -30,8 +31,8 @@ export const ECC_MUTATIONS = [
     world: 'group',
     breaks: 'I5: an acknowledgement names what its Append was matched up to, not the end of the log',
     file: 'src/replication/receiver.ts',
-    find: "this.reply(from, append, 'matched', matched);",
-    put: "this.reply(from, append, 'matched', current.log.lastIndex);",
+    find: 'this.acknowledge(from, matched);',
+    put: 'this.acknowledge(from, log.vouchedIndex);',
   },
   {
     name: 'flush-unknown-to-the-next-primary',
@@ -106,8 +107,8 @@ export const ECC_MUTATIONS = [
     name: 'commit-without-the-slowest',
     breaks: 'I6: committed is what all members have',
     file: 'src/replication/primary.ts',
-    find: 'for (const peer of this.backups) index = Math.min(index, peer.matched);',
-    put: 'index = Math.min(index, Math.max(...this.backups.map((peer) => peer.matched), this.backups.length === 0 ? index : 0));',
+    find: 'index = Math.min(index, peer.matched);',
+    put: 'index = Math.min(index, Math.max(...this.backups.map(({ matched }) => matched)));',
   },
   {
     name: 'declared-learner-not-waited-for',
@@ -324,8 +325,8 @@ export const ECC_MUTATIONS = [
     name: 'fold-of-another-position',
     breaks: 'I8: a segment is folded as of its own position',
     file: 'src/replication/parity-shards.ts',
-    find: 'this.codec.fold(position, segment, this.parityIndex, block.bytes);',
-    put: 'this.codec.fold(checksum % 5 === 0 ? 0 : position, segment, this.parityIndex, block.bytes);',
+    find: 'this.mix(position, segment, block);',
+    put: 'this.mix(checksum % 5 === 0 ? 0 : position, segment, block);',
   },
   {
     name: 'expiry-without-a-command',
@@ -446,13 +447,13 @@ export const ECC_MUTATIONS = [
     rare: true,
     breaks: 'I21: a primary is through when what has replaced the old values is committed',
     file: 'src/actors/ecc/partition-upkeep.ts',
-    find: 'this.parts.primary.commitIndex >= this.lookedThroughIndex ?',
+    find: 'this.parts.primary.durableIndex >= this.lookedThroughIndex ?',
     put: 'this.lookedThroughIndex >= 0 ?',
   },
   {
     name: 'image-without-its-last-entries',
     breaks: 'I29: an image has all that its life has acknowledged',
-    file: 'src/replication/group-roles.ts',
+    file: 'src/replication/partition-state.ts',
     find: 'log.slice(appliedIndex + 1, log.lastIndex, Infinity)',
     put: 'log.slice(appliedIndex + 1, appliedIndex, Infinity)',
   },
@@ -460,8 +461,8 @@ export const ECC_MUTATIONS = [
     name: 'heir-without-an-image',
     breaks: 'I29: a life goes on only from its own image',
     file: 'src/cluster/observations.ts',
-    find: 'return resumes.some((life) => life.group === id && life.incarnation === member.incarnation);',
-    put: 'return id >= resumes.length * 0 && (nodes.get(member.nodeId) ?? member).incarnation !== member.incarnation;',
+    find: 'return savedLifeOf(observed, group, member)?.isPartial === false;',
+    put: 'return group.id >= 0 && isSucceededBy(observed, member);',
   },
   {
     name: 'image-given-up-by-an-old-map',
@@ -506,4 +507,5 @@ export const ECC_MUTATIONS = [
     put: 'old?.run ?? (values.remains.position[1] || values.nextRun())',
   },
   ...NEAR_MUTATIONS,
+  ...JOURNAL_MUTATIONS,
 ];

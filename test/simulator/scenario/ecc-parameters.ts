@@ -2,11 +2,22 @@
 import { LIMITS } from '../../../src/base/limits.js';
 import { checkCode, defaultCode, type Code } from '../../../src/cluster/code-layout.js';
 import type { EccTimings } from '../../../src/cluster/ecc-timings.js';
+import { type Persist, PERSISTS } from '../../../src/cluster/members.js';
 import { partitionOfSlot, slotOf } from '../../../src/cluster/slots.js';
 import { MAX_SEGMENTS, SegmentLayout } from '../../../src/store/layout.js';
 import { leastCapBytes } from '../../../src/replication/memory-reserve.js';
 import { NO_CAP, type EvictionPolicy, type MemoryRules } from '../../../src/store/memory-cap.js';
-import { ALL_STOPPED, isOfTrouble, strikesOf, TROUBLES, ZONE_CRASHED, type Trouble } from '../fault-counts.js';
+import {
+  ALL_STOPPED,
+  DISK_FULL,
+  type FaultKind,
+  POWER_CUT,
+  isOfTrouble,
+  strikesOf,
+  TROUBLES,
+  ZONE_CRASHED,
+  type Trouble,
+} from '../fault-counts.js';
 import { drawAddresses } from './address-parameters.js';
 import type { Draw } from './draw.js';
 import { drawFaults, drawKinds, drawStrikes, type FaultParameters, type Strike } from './fault-parameters.js';
@@ -25,7 +36,18 @@ export interface DataLinkParameters {
   readonly socketBytes: number;
 }
 
+/** Of a run in which nodes keep journals. */
+export interface JournalParameters {
+  /** Ascending, from 0; the last is `always` or `everysec`. */
+  readonly settings: readonly { readonly atMs: number; readonly persist: Persist }[];
+  readonly secondMs: number;
+  readonly maxFlushMs: number;
+  readonly fileBytes: number;
+}
+
 export interface EccParameters {
+  /** Undefined: values are written at a stop only. */
+  readonly journals?: JournalParameters | undefined;
   readonly code: Code;
   readonly timings: EccTimings;
   readonly layout: SegmentLayout;
@@ -64,17 +86,25 @@ export function drawEccParameters(draw: Draw): Parameters {
   const electionTicks = draw.one('election ticks', 8, 10);
   const calmMs = draw.one('calm', 0, 1_000, 1_500);
   const stopsAll = draw.percent('all nodes are stopped', 36);
-  const safetyMs = calmMs + draw.one('safety phase', 1_500, 3_000, 5_000) + (stopsAll ? AFTER_STOP_MS : 0);
+  const loss = draw.percent('more lost than is promised', 15)
+    ? draw.one<'person' | 'policy'>('who declares a loss', 'person', 'person', 'policy')
+    : undefined;
+  const journals = loss === undefined && draw.percent('journals', 45) ? drawJournals(draw, calmMs) : undefined;
+  const afterMs = stopsAll || journals !== undefined ? AFTER_STOP_MS : 0;
+  const safetyMs = calmMs + draw.one('safety phase', 1_500, 3_000, 5_000) + afterMs;
   const eviction = drawEviction(draw, code);
-  const groupsPerNode = eviction === undefined ? draw.one('groups a node', 1, 1, 1, 4) : 1;
+  // Checkers look at each group after each flush.
+  const mayHaveMany = eviction === undefined && (journals === undefined || nodes <= 4);
+  const groupsPerNode = mayHaveMany ? draw.one('groups a node', 1, 1, 1, 4) : 1;
   // Where values are evicted, members are to be out meanwhile.
   const trouble = eviction === undefined ? draw.one<Trouble>('trouble', ...TROUBLES, 'losses') : 'both';
   const faults = drawEccFaults(draw, trouble);
   const layout = eviction?.layout ?? drawLayout(draw);
-  const loss = draw.percent('more lost than is promised', 15)
-    ? draw.one<'person' | 'policy'>('who declares a loss', 'person', 'person', 'policy')
-    : undefined;
   const hasZones = nodes > code.k + code.m && draw.percent('zones', 50);
+  const workload =
+    eviction === undefined
+      ? drawEccWorkload(draw, code, nodes * groupsPerNode)
+      : drawTooMuch(draw, eviction, code, nodes * groupsPerNode);
   return {
     mode: 'ecc',
     salt: 0,
@@ -91,15 +121,13 @@ export function drawEccParameters(draw: Draw): Parameters {
     network: drawNetworkOfLeases(draw),
     addresses: drawAddresses(draw),
     disk: drawDisk(draw),
-    workload:
-      eviction === undefined
-        ? drawEccWorkload(draw, code, nodes * groupsPerNode)
-        : drawTooMuch(draw, eviction, code, nodes * groupsPerNode),
+    workload: journals?.settings.at(-1)?.persist === 'everysec' ? { ...workload, ...IN_THE_HISTORY } : workload,
     faults,
     strikes: [
       ...drawStrikes(draw, faults, nodes, { fromMs: calmMs, untilMs: safetyMs }),
       ...(loss === undefined ? [] : [drawLoss(draw, calmMs, safetyMs)]),
       ...(stopsAll ? [drawStop(draw, calmMs, safetyMs)] : []),
+      ...(journals === undefined ? [] : drawPowerCut(draw, nodes, calmMs, safetyMs)),
       ...(hasZones ? drawZoneLosses(draw, nodes, calmMs, safetyMs) : []),
     ],
     maxHopMs: drawHopMs(draw),
@@ -107,6 +135,7 @@ export function drawEccParameters(draw: Draw): Parameters {
     store: 'segments',
     compresses: draw.percent('compression', 40),
     ecc: {
+      journals,
       code,
       timings: drawTimings(draw, tickMs * electionTicks),
       layout,
@@ -172,6 +201,33 @@ const AFTER_STOP_MS = 2_500;
 function drawStop(draw: Draw, calmMs: number, safetyMs: number): Strike {
   const atMs = draw.between('time of the stop', calmMs + 1_000, safetyMs - AFTER_STOP_MS);
   return { atMs, fault: ALL_STOPPED, victim: 0, seed: draw.stream('stop').uint32() };
+}
+
+/** Where something may be undone: only the history knows how to allow for that, and it has no other requests than these. */
+const IN_THE_HISTORY: Partial<WorkloadParameters> = {
+  ...{ expiringPercent: 0, twinsPercent: 0, makersPercent: 0 },
+  ...{ hashesPercent: 0, databasesPercent: 0, queueWorkers: 0 },
+};
+
+function drawJournals(draw: Draw, calmMs: number): JournalParameters {
+  const prng = draw.stream('settings of persistence');
+  const before = Array.from({ length: prng.pick([0, 0, 1, 3]) }, () => prng.pick(PERSISTS.slice(1)));
+  const all = [...before, draw.one<Persist>('persist', 'always', 'everysec')];
+  return {
+    settings: all.map((persist, i) => ({ atMs: i === 0 ? 0 : calmMs + 500 + 300 * i, persist })),
+    secondMs: draw.one('second of a journal', 20, 100, 300),
+    maxFlushMs: draw.one('flush of a journal', 0.5, 3, 15),
+    fileBytes: draw.one('file of a journal', 4_000, 40_000, 400_000),
+  };
+}
+
+function drawPowerCut(draw: Draw, nodes: number, calmMs: number, safetyMs: number): readonly Strike[] {
+  const prng = draw.stream('power cut');
+  const faults: readonly FaultKind[] = prng.chance(1, 4) ? [POWER_CUT, DISK_FULL] : [POWER_CUT];
+  return faults.map((fault) => {
+    const atMs = prng.between(calmMs + 800, safetyMs - 1_000);
+    return { atMs, fault, victim: prng.below(nodes), seed: prng.uint32() };
+  });
 }
 
 /** Some, since a zone crashes only where that is borne just then. */

@@ -1,5 +1,10 @@
+import { setTimeout as sleep } from 'node:timers/promises';
 import { Args } from '@oclif/core';
 import { setPersist } from '../../../adapters/grpc/cluster-client.js';
+import { DcacheError } from '../../../base/errors.js';
+import { PERSIST_CHOICE } from '../../../cluster/members.js';
+import type { ClusterReport } from '../../../service/cluster-report.js';
+import { diskTroubles } from '../../../service/status/sentences.js';
 import { askCluster } from '../../ask-cluster.js';
 import { BaseCommand, connectionFlags } from '../../base-command.js';
 import { fetchReport } from '../../report-source.js';
@@ -7,16 +12,19 @@ import { fetchReport } from '../../report-source.js';
 const MEANINGS: Readonly<Record<string, string>> = {
   stop: 'nodes write their values when they are stopped, and come back with them',
   off: 'values are in memory only, and gone when all nodes are stopped',
-  always: 'in raft mode every write is on disk before it is answered',
-  mixed: 'some nodes write their values when they are stopped, others do not; give stop or off for all',
+  everysec: 'values are flushed to disk once a second: a power cut undoes the last one at most',
+  always: 'every write is on disk before it is answered',
+  mixed: 'nodes have different settings; give one for all',
 };
 
+const LOOK_AGAIN_MS = 200;
+
 export default class ClusterPersist extends BaseCommand {
-  static override summary = 'Show or change whether nodes write their values when they are stopped';
+  static override summary = 'Show or change when nodes write their values to disk';
   static override description =
-    'For all nodes of ecc mode, at once and for good: from then on it counts instead of their --persist.';
-  static override examples = ['<%= config.bin %> cluster persist', '<%= config.bin %> cluster persist off'];
-  static override args = { setting: Args.string({ description: 'stop or off' }) };
+    'For all nodes of ecc mode, at once and for good: from then on it counts instead of their --persist. With everysec and always it returns when all nodes that are up have their values on disk.';
+  static override examples = ['<%= config.bin %> cluster persist', '<%= config.bin %> cluster persist always'];
+  static override args = { setting: Args.string({ description: PERSIST_CHOICE }) };
   static override flags = connectionFlags;
 
   async run(): Promise<object> {
@@ -24,11 +32,24 @@ export default class ClusterPersist extends BaseCommand {
     const wanted = args.setting?.toLowerCase();
     if (wanted !== undefined) {
       await askCluster(flags, (address, timeoutMs, dialer) => setPersist(address, wanted, timeoutMs, dialer));
+      if (wanted === 'everysec' || wanted === 'always') await this.untilSaved(wanted, () => fetchReport(flags));
       return this.tell(wanted);
     }
     const { nodes } = await fetchReport(flags);
     const settings = nodes.flatMap(({ ecc }) => (ecc === undefined ? [] : (ecc.persistence?.persist ?? 'off')));
     return this.tell(new Set(settings).size > 1 ? 'mixed' : (settings[0] ?? 'always'));
+  }
+
+  private async untilSaved(persist: string, fetch: () => Promise<ClusterReport>): Promise<void> {
+    for (;;) {
+      const report = await fetch();
+      const disks = report.nodes.flatMap(({ ecc }) => ecc?.persistence ?? []);
+      if (disks.every((disk) => disk.persist === persist && disk.unsavedGroups === 0)) return;
+      if (disks.some(({ failure }) => failure !== '')) {
+        throw new DcacheError('DISK_FULL', `it is set, but ${diskTroubles(report).join('; ')}`);
+      }
+      await sleep(LOOK_AGAIN_MS);
+    }
   }
 
   private tell(persist: string): object {

@@ -19,7 +19,7 @@ export default class ClusterStop extends BaseCommand {
     );
     const stopping = nodes.map(({ nodeId }) => nodeId).filter((nodeId) => !unreached.includes(nodeId));
     const running = nodes.filter(({ nodeId, up }) => up && unreached.includes(nodeId)).map(({ nodeId }) => nodeId);
-    const writes = nodes.some(({ ecc }) => ecc?.persistence?.persist === 'stop');
+    const writes = nodes.some(({ ecc }) => (ecc?.persistence?.persist ?? 'off') !== 'off');
     this.log(
       `stopping: ${stopping.join(', ')}${writes ? '; each writes its values, and its process ends when it has' : ''}`,
     );

@@ -4,6 +4,7 @@
  */
 import { crc32 } from 'node:zlib';
 import { inSyncMember, membersOf, sameMember, type GroupMember } from '../../../../src/cluster/cluster-map.js';
+import type { PartitionImage } from '../../../../src/replication/group-image.js';
 import type { DataMessage, LogEntry } from '../../../../src/replication/messages.js';
 import type { PartitionState } from '../../../../src/replication/partition-state.js';
 import type { EccLife, PartitionSeen } from '../ecc-life.js';
@@ -34,6 +35,10 @@ export class LogChecker {
   /** By partition: every committed entry, by index. */
   private readonly committed = new Map<string, Map<number, string>>();
   private readonly lastCommitted = new Map<string, number>();
+  /** By partition and index. */
+  private readonly committedAtMs = new Map<string, number>();
+  /** By partition: the largest index that anybody has called durable. */
+  private readonly durable = new Map<string, number>();
   /** By member and partition: the last index of a life that has ended. */
   private readonly lastWords = new Map<string, number>();
   private readonly onCommitted: (partition: PartitionSeen, entry: Uint8Array) => void;
@@ -68,11 +73,34 @@ export class LogChecker {
     for (const { name, state } of life.states()) this.lastWords.set(wordsOf(life.self, name), state.log.lastIndex);
   }
 
+  lastCommittedOf(name: string): number {
+    return this.lastCommitted.get(name) ?? 0;
+  }
+
+  /** Up to where the image has what is committed. */
+  lastCommittedIn(name: string, { appliedIndex, entries }: PartitionImage): number {
+    const other = entries.findIndex((entry) => this.committed.get(name)?.get(entry.index) !== seenAs(entry).digest);
+    return appliedIndex + (other < 0 ? entries.length : other);
+  }
+
+  /** What is behind `index` is committed no more. @returns when the first of it was */
+  undoBehind(name: string, index: number): number | undefined {
+    const last = this.lastCommittedOf(name);
+    const durable = this.durable.get(name) ?? 0;
+    if (index < durable)
+      this.cluster.fail('I32: nothing durable is undone', `${name}: ${index} of ${durable} are left`);
+    if (last <= index) return undefined;
+    for (let each = index + 1; each <= last; each++) this.committed.get(name)?.delete(each);
+    this.lastCommitted.set(name, index);
+    return this.committedAtMs.get(`${name}@${index + 1}`) ?? 0;
+  }
+
   private checkPartition(life: EccLife, partition: PartitionSeen): void {
     const { state, name, replica, position } = partition;
     const track = this.trackOf(state);
     const { log } = state;
     const before = track.appliedIndex;
+    if (log.durableIndex > (this.durable.get(name) ?? 0)) this.durable.set(name, log.durableIndex);
     if (track.arrived.size === 0 && this.isUnchanged(partition, track)) return;
     for (let index = before + 1; index <= state.appliedIndex; index++) {
       const entry = log.entryAt(index);
@@ -130,6 +158,7 @@ export class LogChecker {
     if (known === undefined) {
       entries.set(index, entry);
       this.committedCount++;
+      this.committedAtMs.set(`${name}@${index}`, this.cluster.nowMs);
       this.lastCommitted.set(name, Math.max(index, this.lastCommitted.get(name) ?? 0));
     } else if (known !== entry) {
       const what = `${life.host} has ${entry} at ${index} of partition ${name}, others ${known}`;

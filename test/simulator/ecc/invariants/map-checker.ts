@@ -139,7 +139,8 @@ export class MapChecker {
         );
       const place = after.holders.indexOf(member.nodeId);
       const beginsEmpty = command.type === 'accept-loss' && after.logStarts[place] === before.versionFloor;
-      const isHeir = command.type === 'resume' && before.inSync.some(({ nodeId }) => nodeId === member.nodeId);
+      const isHeir =
+        ['resume', 'undo'].includes(command.type) && before.inSync.some(({ nodeId }) => nodeId === member.nodeId);
       if (!isDeclared && !beginsEmpty && !isHeir)
         this.fail('I11: members were members or declared learners', `${member.nodeId} by ${what}`);
     }

@@ -50,6 +50,13 @@ export class StateChecker {
     for (const partition of life.states()) if (isComparable(partition)) this.compare(life, partition);
   }
 
+  /** Other entries will have those indexes. */
+  undoBehind(name: string, index: number): void {
+    for (const place of this.known.keys()) {
+      if (place.startsWith(`${name}@`) && Number(place.slice(name.length + 1)) > index) this.known.delete(place);
+    }
+  }
+
   private compare({ host }: EccLife, { name, position, state, replica }: PartitionSeen): void {
     const place = `${name}@${state.appliedIndex}`;
     const hash = hashOfPartition(state.store);

@@ -136,11 +136,15 @@ export interface EccStatus {
 }
 
 export interface PersistenceStatus {
-  /** "stop" or "off" */
+  /** "off", "stop", "everysec" or "always" */
   persist: string;
-  /** On its disk, when the node is stopped: its memory cap or, without one, what it holds. 0 with "off". */
+  /** On its disk: its memory cap or, without one, what it holds; more with a journal, 0 with "off". */
   neededBytes: number;
   freeBytes: number;
+  /** With "everysec" and "always": groups that it is in sync in, and that are not on its disk yet. */
+  unsavedGroups: number;
+  /** Why it cannot write to its disk; empty while it can. */
+  failure: string;
 }
 
 /** Bytes of sealed segments of one partition, for one learner. */
@@ -272,7 +276,7 @@ export interface MapGroup {
   lossGeneration: number;
   /** k data positions, then m parity positions. */
   positions: MapPosition[];
-  /** none, began-empty (all processes that held the data were gone) or declared (data were given up): until it is acknowledged. */
+  /** none, began-empty (all processes that held the data were gone), declared (data were given up) or undone (the last second before a power cut is gone): until it is acknowledged. */
   loss: string;
 }
 
@@ -325,7 +329,7 @@ export interface StopClusterResponse {
 }
 
 export interface SetPersistRequest {
-  /** "stop" or "off" */
+  /** "off", "stop", "everysec" or "always" */
   persist: string;
 }
 
@@ -1536,7 +1540,7 @@ export const EccStatus: MessageFns<EccStatus> = {
 };
 
 function createBasePersistenceStatus(): PersistenceStatus {
-  return { persist: "", neededBytes: 0, freeBytes: 0 };
+  return { persist: "", neededBytes: 0, freeBytes: 0, unsavedGroups: 0, failure: "" };
 }
 
 export const PersistenceStatus: MessageFns<PersistenceStatus> = {
@@ -1549,6 +1553,12 @@ export const PersistenceStatus: MessageFns<PersistenceStatus> = {
     }
     if (message.freeBytes !== 0) {
       writer.uint32(24).uint64(message.freeBytes);
+    }
+    if (message.unsavedGroups !== 0) {
+      writer.uint32(32).uint32(message.unsavedGroups);
+    }
+    if (message.failure !== "") {
+      writer.uint32(42).string(message.failure);
     }
     return writer;
   },
@@ -1588,6 +1598,22 @@ export const PersistenceStatus: MessageFns<PersistenceStatus> = {
             }
 
             message.freeBytes = longToNumber(reader.uint64());
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.unsavedGroups = reader.uint32();
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.failure = reader.string();
             continue;
           }
         }

@@ -109,6 +109,10 @@ export interface Heartbeat {
 export interface SavedLife {
   group: number;
   incarnation: number;
+  /** From a journal; else from what that life wrote when it was stopped. */
+  isJournaled: boolean;
+  /** It may have acknowledged more than there is. */
+  isPartial: boolean;
 }
 
 /** What a place costs its holder. */
@@ -1075,7 +1079,7 @@ export const Heartbeat: MessageFns<Heartbeat> = {
 };
 
 function createBaseSavedLife(): SavedLife {
-  return { group: 0, incarnation: 0 };
+  return { group: 0, incarnation: 0, isJournaled: false, isPartial: false };
 }
 
 export const SavedLife: MessageFns<SavedLife> = {
@@ -1085,6 +1089,12 @@ export const SavedLife: MessageFns<SavedLife> = {
     }
     if (message.incarnation !== 0) {
       writer.uint32(16).uint64(message.incarnation);
+    }
+    if (message.isJournaled !== false) {
+      writer.uint32(24).bool(message.isJournaled);
+    }
+    if (message.isPartial !== false) {
+      writer.uint32(32).bool(message.isPartial);
     }
     return writer;
   },
@@ -1116,6 +1126,22 @@ export const SavedLife: MessageFns<SavedLife> = {
             }
 
             message.incarnation = longToNumber(reader.uint64());
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.isJournaled = reader.bool();
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.isPartial = reader.bool();
             continue;
           }
         }

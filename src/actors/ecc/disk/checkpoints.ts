@@ -1,0 +1,442 @@
+/**
+ * Keeps what a node holds on its disk while it runs, with `--persist always` and `everysec`: an image of each group, and the journal since it was cut
+ * (docs/replication.md, I31 and I32). Begins and ends the journal with the setting, cuts images one at a time, the oldest first, and so lets the
+ * journal's old files go.
+ *
+ * An image is cut of what is committed, and takes the place of the one before when all members have flushed as far: no disk is ever ahead of the
+ * log on another. With a disk that fails, `always` goes on trying, and the node leaves its groups; `everysec` gives its journal up for a while.
+ */
+import { reasonOf } from '../../../base/errors.js';
+import type { ClusterId } from '../../../base/ids.js';
+import type { Logger } from '../../../base/log.js';
+import { type Group, type GroupMember, placeOf } from '../../../cluster/cluster-map.js';
+import type { Persist } from '../../../cluster/members.js';
+import type { GroupImage, ImageHead, LiveHoldings } from '../../../replication/group-image.js';
+import type { GroupJournal } from '../../../replication/group-journal.js';
+import { cutImage, type ImageCut, isLacking } from '../../../replication/image-codec.js';
+import type { ReadJournal } from '../../../replication/journal-replay.js';
+import type { PartitionLog } from '../../../replication/partition-log.js';
+import type { Scheduler } from '../../runtime/scheduler.js';
+import type { Replica } from '../replica.js';
+import { type Flushing, Journal } from './journal.js';
+import type { DiskRules, ValueDisk } from './value-disk.js';
+
+/** Between two looks while an image waits for something: for primaries that have stopped taking changes, or for other disks. */
+const RESTING_MS = 1;
+const WAITING_MS = 50;
+/** Primaries that have not come to rest by then go on, and are left alone as long. */
+const LONGEST_REST_MS = 500;
+
+/** What the shell gives. */
+export interface DiskParts {
+  readonly disk: ValueDisk;
+  readonly rules: DiskRules;
+  /** As it is now. */
+  persist(): Persist;
+}
+
+export interface CheckpointsParts extends DiskParts {
+  readonly self: GroupMember;
+  readonly m: number;
+  readonly scheduler: Scheduler;
+  readonly logger: Logger;
+  /** Where the node stands; undefined before it knows its cluster. */
+  place(): { readonly clusterId: ClusterId; readonly mapIndex: number } | undefined;
+  /** Whether all nodes know the messages that say what is flushed. */
+  isTold(): boolean;
+  /** Whether `persist` is today's, and not one of the log's past. */
+  isUpToDate(): boolean;
+  /** Whether the map has decided on the image that the node has begun with, if there was one. */
+  isDecided(group: number): boolean;
+  heldBytes(): number;
+  replica(group: number): Pick<Replica, 'liveHoldings' | 'state' | 'isInSync'> | undefined;
+  /** Something that the group may have waited for has happened. */
+  onProgress(group: number): void;
+  /** The journal names this life, or the disk has failed or works again. */
+  onNews(): void;
+}
+
+/** An image between its cut and its name. */
+interface NextImage {
+  readonly cut: ImageCut;
+  readonly file: number;
+  /** What the journal has to have flushed. */
+  readonly recorded: number;
+  readonly indexes: readonly { readonly log: PartitionLog; readonly index: number }[];
+  state: 'writing' | 'written' | 'naming';
+}
+
+export class Checkpoints {
+  /** Why the disk does not have what it should; undefined while it works. */
+  failure: string | undefined;
+  private readonly parts: CheckpointsParts;
+  private readonly groups = new Map<number, KeptGroup>();
+  private journal: Journal | undefined;
+  private state: 'new' | 'open' | 'ending' | 'stopped' = 'new';
+  private isContinued = false;
+  private nextFile = 1;
+  private cuts = 0;
+  private isWriting = false;
+  /** Nothing is tried before. */
+  private retryAtMs = -Infinity;
+  private cancelLook: (() => void) | undefined;
+
+  constructor(parts: CheckpointsParts) {
+    this.parts = parts;
+  }
+
+  /** Before `open`: goes on with the journal of earlier lives, carefully until the setting is known. */
+  continueFrom(before: ReadJournal): void {
+    this.isContinued = true;
+    this.journal = this.newJournal('always', Math.max(...before.files.keys()) + 1, before);
+    for (const [group, file] of before.firstFiles) this.of(group).firstFile = file;
+  }
+
+  /** The folder is this process's. */
+  open(): void {
+    this.state = 'open';
+    this.journal?.open();
+    this.step();
+  }
+
+  /** Whether this life may be put in the place of an earlier one: the journal, if there is one, names it. */
+  get isNamed(): boolean {
+    return !this.isContinued || this.journal?.flushed !== 0;
+  }
+
+  /** Writes cannot be acknowledged. */
+  get isStuck(): boolean {
+    return this.failure !== undefined && this.journal?.isWaitedFor === true && this.journal.hasFailed;
+  }
+
+  /** Groups that this node is in sync in and that a power cut would take from it, though the setting says otherwise. */
+  get unsavedGroups(): number {
+    const persist = this.parts.persist();
+    if (persist === 'off' || persist === 'stop') return 0;
+    const isAsSet = this.journal?.promised === persist && this.state !== 'ending';
+    const isUnsaved = ({ id, firstFile, begunAt }: KeptGroup): boolean =>
+      this.parts.replica(id)?.isInSync === true &&
+      (!isAsSet || firstFile === undefined || begunAt > (this.journal?.flushed ?? 0));
+    return [...this.groups.values()].filter(isUnsaved).length;
+  }
+
+  get journalBytes(): number {
+    return this.journal?.bytesFrom(0) ?? 0;
+  }
+
+  /** For the replica of that group. */
+  of(id: number): KeptGroup {
+    let group = this.groups.get(id);
+    if (group === undefined) {
+      group = new KeptGroup(id, { journal: () => this.journal, headOf: (of) => this.headOf(of) });
+      this.groups.set(id, group);
+    }
+    return group;
+  }
+
+  /** The node has no place there any more. */
+  close(id: number): void {
+    this.groups.get(id)?.onLaidDown();
+    this.groups.delete(id);
+    this.removeImage(id);
+  }
+
+  /** Before groups take their roles. */
+  takeSetting(): void {
+    const { parts, journal } = this;
+    if (this.state === 'ending' || this.state === 'stopped' || parts.scheduler.nowMs() < this.retryAtMs) return;
+    const persist = parts.persist();
+    const flushing = persist === 'always' || (persist === 'everysec' && parts.isTold()) ? persist : undefined;
+    if (journal === undefined) {
+      if (flushing === undefined) return;
+      this.journal = this.newJournal(flushing, this.nextFile);
+      if (this.state === 'open') this.journal.open();
+    } else if (flushing === 'always') journal.flushAs(flushing);
+    else if (this.state === 'open' && parts.isUpToDate()) {
+      if (flushing === undefined || journal.hasFailed) this.endJournal(journal);
+      else journal.flushAs(flushing);
+    }
+  }
+
+  /** Now and then, and whenever the map has changed. */
+  step(): void {
+    this.takeSetting();
+    const { journal, parts } = this;
+    if (journal === undefined || this.state !== 'open') return;
+    const groups = [...this.groups.values()];
+    for (const group of groups) {
+      if (group.firstFile !== undefined && group.logs.length === 0 && parts.isDecided(group.id)) {
+        group.onLaidDown();
+        this.removeImage(group.id);
+      }
+      if (group.next?.state === 'written') this.maybeName(journal, group, group.next);
+    }
+    const place = parts.isUpToDate() ? parts.place() : undefined;
+    if (place !== undefined) journal.forgetEarlierLives(place.mapIndex);
+    if (!this.isWriting && parts.scheduler.nowMs() >= this.retryAtMs) this.cutNext(journal, groups);
+    journal.trim(Math.min(...groups.map(({ firstFile, next }) => firstFile ?? next?.file ?? Infinity)));
+    this.cancelLook?.();
+    const isResting = groups.some(({ wantsRest }) => wantsRest);
+    if (!isResting && groups.every(({ next }) => next?.state !== 'written')) return;
+    this.cancelLook = parts.scheduler.after(isResting ? RESTING_MS : WAITING_MS, () => this.step());
+  }
+
+  /** No image is begun or named any more. */
+  stop(): void {
+    if (this.state !== 'open') this.journal?.stop();
+    this.state = 'stopped';
+    this.cancelLook?.();
+  }
+
+  /**
+   * After `stop`, and after the last acknowledgement: closes the journal.
+   * @returns those of the images that it does not speak for, and what says when it is flushed
+   */
+  finish(images: readonly GroupImage[]): { readonly others: readonly GroupImage[]; readonly closed: Promise<void> } {
+    const others = images.filter(({ group }) => this.groups.get(group)?.firstFile === undefined);
+    for (const group of this.groups.values()) group.dropNext();
+    return { others, closed: this.journal?.close() ?? Promise.resolve() };
+  }
+
+  /** What the disk has is not to be gone on from again. Never rejects. */
+  async disown(): Promise<void> {
+    this.stop();
+    await this.journal?.end().catch((error: unknown) => this.onFailure(error));
+  }
+
+  private newJournal(flushing: Flushing, firstFile: number, before?: ReadJournal): Journal {
+    const { self, m, disk, rules, scheduler } = this.parts;
+    const onFlushed = (groups: ReadonlySet<number>): void => {
+      const isNews = this.isContinued || (this.failure !== undefined && scheduler.nowMs() >= this.retryAtMs);
+      if (isNews) this.onWorking();
+      for (const group of groups) this.parts.onProgress(group);
+    };
+    const onFailure = (error: unknown): void => {
+      this.onFailure(error);
+      this.step();
+    };
+    const isTold = (): boolean => this.parts.isTold();
+    const parts = { life: self.incarnation, m, disk, rules, scheduler, isTold, onFlushed, onFailure };
+    return new Journal(parts, flushing, firstFile, before);
+  }
+
+  private endJournal(journal: Journal): void {
+    const { scheduler, rules } = this.parts;
+    this.state = 'ending';
+    for (const group of this.groups.values()) group.dropNext();
+    const onEnded = (): void => {
+      if (this.state !== 'ending') return;
+      this.state = 'open';
+      this.journal = undefined;
+      this.isContinued = false;
+      this.nextFile = journal.file + 1;
+      if (this.parts.persist() === 'everysec') this.retryAtMs = scheduler.nowMs() + rules.retryMs;
+      else this.onWorking();
+      for (const group of this.groups.values()) {
+        group.onJournalGone();
+        this.removeImage(group.id);
+        this.parts.onProgress(group.id);
+      }
+    };
+    journal.end().then(onEnded, (error: unknown) => {
+      this.onFailure(error);
+      // What is left would be taken for all that this life has acknowledged.
+      if (!journal.isWaitedFor) return onEnded();
+      if (this.state === 'ending') this.cancelLook = scheduler.after(rules.secondMs, () => this.endJournal(journal));
+    });
+  }
+
+  private cutNext(journal: Journal, groups: readonly KeptGroup[]): void {
+    const { parts } = this;
+    const nowMs = parts.scheduler.nowMs();
+    const mostBytes = Math.max(parts.rules.leastJournalBytes, parts.heldBytes());
+    const rank = ({ wantsRest, firstFile }: KeptGroup): number => (wantsRest ? -1 : (firstFile ?? 0));
+    for (const group of groups.toSorted((a, b) => rank(a) - rank(b))) {
+      const { firstFile, head } = group;
+      if (group.next !== undefined || head === undefined || nowMs < group.sparedUntilMs) continue;
+      const isDue = firstFile === undefined || journal.bytesFrom(firstFile) > mostBytes;
+      const holdings = isDue || group.isLacking ? parts.replica(group.id)?.liveHoldings() : undefined;
+      const isOfUse = holdings !== undefined && (isDue || holdings === 'changing' || !isLacking(head, holdings));
+      if (isOfUse && holdings === 'changing' && nowMs - (group.restsSinceMs ??= nowMs) < LONGEST_REST_MS) return;
+      if (group.wantsRest) {
+        group.restsSinceMs = undefined;
+        group.sparedUntilMs = nowMs + (isDue ? LONGEST_REST_MS : parts.rules.retryMs);
+        parts.onProgress(group.id);
+      }
+      if (isOfUse && holdings !== 'changing') return this.cut(journal, group, head, holdings);
+    }
+  }
+
+  private cut(journal: Journal, group: KeptGroup, head: ImageHead, holdings: LiveHoldings): void {
+    const { parts } = this;
+    const { id } = group;
+    const name = { life: parts.self.incarnation, serial: ++this.cuts };
+    const indexes = holdings.partitions.flatMap(({ position, appliedIndex: index }) => {
+      const log = parts.replica(id)?.state(position)?.log;
+      if (log !== undefined && log.journal === undefined) group.attach(position, log);
+      return log === undefined ? [] : [{ log, index }];
+    });
+    const cut = cutImage({ ...head, ...parts.place() }, name, holdings);
+    const { file } = journal;
+    const recorded = journal.mark({ type: 'cut', group: id, name });
+    const next: NextImage = { cut, file, recorded, indexes, state: 'writing' };
+    group.next = next;
+    this.isWriting = true;
+    const onWritten = (): void => {
+      next.state = 'written';
+    };
+    void parts.disk
+      .writeImage(
+        id,
+        whileHolds(cut.pieces, () => group.next === next),
+      )
+      .then(onWritten, (error: unknown) => this.onImageFailed(group, next, error))
+      .then(() => {
+        cut.end();
+        this.isWriting = false;
+        this.step();
+      });
+  }
+
+  private maybeName(journal: Journal, group: KeptGroup, next: NextImage): void {
+    const { parts } = this;
+    // A primary tells what is durable to those of whom it has heard that they have a journal.
+    if (next.indexes.some(({ log, index }) => log.durableIndex < index)) return parts.onProgress(group.id);
+    if (journal.flushed < next.recorded) return;
+    next.state = 'naming';
+    parts.disk.nameImage(group.id).then(
+      () => {
+        if (group.next !== next) return;
+        group.onNamed(next);
+        if (this.failure !== undefined && !journal.hasFailed) this.onWorking();
+        parts.onProgress(group.id);
+        this.step();
+      },
+      (error: unknown) => this.onImageFailed(group, next, error),
+    );
+  }
+
+  private onImageFailed(group: KeptGroup, next: NextImage, error: unknown): void {
+    const { journal, parts } = this;
+    if (group.next !== next) return;
+    group.dropNext();
+    this.onFailure(error);
+    // A learner would wait for its image for ever.
+    if (journal !== undefined && this.state === 'open' && !journal.isWaitedFor) this.endJournal(journal);
+    else this.retryAtMs = parts.scheduler.nowMs() + parts.rules.retryMs;
+  }
+
+  private removeImage(group: number): void {
+    this.parts.disk.removeImage(group).catch((error: unknown) => this.onFailure(error));
+  }
+
+  private onFailure(error: unknown): void {
+    const reason = reasonOf(error);
+    if (reason !== this.failure) this.parts.logger.error({ reason }, 'values cannot be written to the disk');
+    this.failure = reason;
+    this.parts.onNews();
+  }
+
+  private onWorking(): void {
+    if (this.failure !== undefined) this.parts.logger.info({}, 'the disk holds nothing up any more');
+    this.failure = undefined;
+    this.isContinued = false;
+    this.parts.onNews();
+  }
+
+  private headOf(group: Group): ImageHead | undefined {
+    const { nodeId } = this.parts.self;
+    const place = this.parts.place();
+    return place && { ...place, nodeId, group: group.id, place: placeOf(group, nodeId), logStarts: group.logStarts };
+  }
+}
+
+function* whileHolds(pieces: Iterable<Uint8Array>, holds: () => boolean): Generator<Uint8Array, void> {
+  for (const piece of pieces) {
+    yield piece;
+    if (!holds()) return;
+  }
+}
+
+interface KeptGroupParts {
+  journal(): Journal | undefined;
+  headOf(group: Group): ImageHead | undefined;
+}
+
+/** What the disk has of one group. */
+export class KeptGroup implements GroupJournal {
+  readonly id: number;
+  /** From which the journal speaks for it; undefined: it does not. */
+  firstFile: number | undefined;
+  /** Of one that has begun empty in the journal: what that has to have flushed. */
+  begunAt = 0;
+  /** Whose entries are written. */
+  logs: PartitionLog[] = [];
+  next: NextImage | undefined;
+  /** As of the last map. */
+  head: ImageHead | undefined;
+  /** Its image lacks blocks: another one is cut when they are mended. */
+  isLacking = false;
+  restsSinceMs: number | undefined;
+  sparedUntilMs = -Infinity;
+  private readonly parts: KeptGroupParts;
+
+  constructor(id: number, parts: KeptGroupParts) {
+    this.id = id;
+    this.parts = parts;
+  }
+
+  get mayComplete(): boolean {
+    return this.parts.journal() === undefined || (this.firstFile !== undefined && this.logs.length > 0);
+  }
+
+  get wantsRest(): boolean {
+    return this.restsSinceMs !== undefined;
+  }
+
+  /** Before its replica hears of it. */
+  onMap(group: Group): void {
+    this.head = this.parts.headOf(group);
+  }
+
+  onLog(position: number, log: PartitionLog, isInherited: boolean): void {
+    const { head } = this;
+    const journal = this.parts.journal();
+    if (journal === undefined || head === undefined || (isInherited && this.firstFile === undefined)) return;
+    if (!isInherited && this.logs.length === 0) {
+      this.firstFile = journal.file;
+      this.begunAt = journal.mark({ type: 'begin', head });
+    }
+    this.attach(position, log);
+  }
+
+  attach(position: number, log: PartitionLog): void {
+    this.parts.journal()?.attach(this.id, position, log);
+    this.logs.push(log);
+  }
+
+  onLaidDown(): void {
+    if (this.firstFile !== undefined || this.logs.length > 0)
+      this.parts.journal()?.mark({ type: 'revoke', group: this.id });
+    this.onJournalGone();
+  }
+
+  onJournalGone(): void {
+    for (const log of this.logs) log.journal = undefined;
+    this.logs = [];
+    this.firstFile = undefined;
+    this.begunAt = 0;
+    this.dropNext();
+  }
+
+  onNamed({ file, cut }: NextImage): void {
+    this.firstFile = file;
+    this.isLacking = cut.isLacking;
+    this.next = undefined;
+  }
+
+  dropNext(): void {
+    this.next?.cut.end();
+    this.next = this.restsSinceMs = undefined;
+  }
+}

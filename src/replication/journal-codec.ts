@@ -1,0 +1,147 @@
+/**
+ * A file of the journal of a node in ecc mode: what it has taken into its logs since the images of its groups were cut. On disk, so a change takes a
+ * new format number. Integers are varints; a list is its length and its items.
+ *
+ *   file    := frame*                                            one for each flush
+ *   frame   := offset(4 bytes) length(4 bytes) hash(4 bytes) record*, filled up with zeros to a multiple of 4
+ *   head    := 1 format(1 byte) m previousBytes                  first in each file; the length of the file before it
+ *   lives   := 2 mapIndex (incarnation isWhole(1 byte))*         whose journal it is, as maps from that one on name them; the last one counts
+ *   entry   := 3 group position index epoch bytes                in place of that index and all behind it
+ *   durable := 4 group position index                            on the disks of all members up to here
+ *   begin   := 5 clusterId nodeId mapIndex group place logStart* the group is empty here
+ *   cut     := 6 group life serial                               the group is here as the image of that name has it
+ *   revoke  := 7 group                                           nothing is known of the group from here on
+ *
+ * A frame is written when the one before it is flushed. So one that is wrong is the torn end of the file, unless a right one follows.
+ */
+import { ByteReader, MalformedBytes } from '../base/byte-reader.js';
+import type { ByteWriter } from '../base/byte-writer.js';
+import { assertNever } from '../base/assert.js';
+import type { Incarnation } from '../base/ids.js';
+import { readFormat, readIncarnation, writeList } from '../cluster/field-codec.js';
+import { hashBytes } from '../store/byte-hash.js';
+import type { CutName, ImageHead } from './group-image.js';
+import { readHead, writeHead } from './image-codec.js';
+import type { LogEntry } from './messages.js';
+import { readList } from './transfer-codec.js';
+
+const FORMAT = 1;
+export const FRAME_HEAD_BYTES = 12;
+const WORD_BYTES = 4;
+const KINDS = { head: 1, lives: 2, entry: 3, durable: 4, begin: 5, cut: 6, revoke: 7 } as const;
+
+export interface JournalLife {
+  readonly incarnation: Incarnation;
+  /** It has acknowledged nothing that is not flushed. */
+  readonly isWhole: boolean;
+}
+
+export type JournalRecord =
+  | { readonly type: 'head'; readonly m: number; readonly previousBytes: number }
+  | { readonly type: 'lives'; readonly mapIndex: number; readonly lives: readonly JournalLife[] }
+  | { readonly type: 'entry'; readonly group: number; readonly position: number; readonly entry: LogEntry }
+  | { readonly type: 'durable'; readonly group: number; readonly position: number; readonly index: number }
+  | { readonly type: 'begin'; readonly head: ImageHead }
+  | { readonly type: 'cut'; readonly group: number; readonly name: CutName }
+  | { readonly type: 'revoke'; readonly group: number };
+
+export function writeRecord(writer: ByteWriter, record: JournalRecord): void {
+  writer.uint8(KINDS[record.type]);
+  switch (record.type) {
+    case 'head':
+      return void writer.uint8(FORMAT).varint(record.m).varint(record.previousBytes);
+    case 'lives':
+      writer.varint(record.mapIndex);
+      return writeList(writer, record.lives, (life) => writer.varint(life.incarnation).uint8(life.isWhole ? 1 : 0));
+    case 'entry': {
+      const { index, epoch, bytes } = record.entry;
+      return void writer.varint(record.group).varint(record.position).varint(index).varint(epoch).lengthAndBytes(bytes);
+    }
+    case 'durable':
+      return void writer.varint(record.group).varint(record.position).varint(record.index);
+    case 'begin':
+      return writeHead(writer, record.head);
+    case 'cut':
+      return void writer.varint(record.group).varint(record.name.life).varint(record.name.serial);
+    case 'revoke':
+      return void writer.varint(record.group);
+    default:
+      assertNever(record, 'record of a journal');
+  }
+}
+
+/** Entries are views of `payload`. Throws MalformedBytes. */
+export function* recordsIn(payload: Uint8Array): Generator<JournalRecord, void> {
+  const reader = new ByteReader(payload);
+  while ((reader.peek() ?? 0) !== 0) yield readRecord(reader);
+}
+
+function readRecord(reader: ByteReader): JournalRecord {
+  const kind = reader.uint8();
+  switch (kind) {
+    case KINDS.head:
+      readFormat(reader, 'journal of values', FORMAT);
+      return { type: 'head', m: reader.varint(), previousBytes: reader.varint() };
+    case KINDS.lives: {
+      const mapIndex = reader.varint();
+      const lives = readList(reader, () => ({ incarnation: readIncarnation(reader), isWhole: reader.uint8() === 1 }));
+      return { type: 'lives', mapIndex, lives };
+    }
+    case KINDS.entry: {
+      const [group, position] = [reader.varint(), reader.varint()];
+      const entry = { index: reader.varint(), epoch: reader.varint(), bytes: reader.lengthAndBytes() };
+      return { type: 'entry', group, position, entry };
+    }
+    case KINDS.durable:
+      return { type: 'durable', group: reader.varint(), position: reader.varint(), index: reader.varint() };
+    case KINDS.begin:
+      return { type: 'begin', head: readHead(reader) };
+    case KINDS.cut:
+      return { type: 'cut', group: reader.varint(), name: { life: reader.varint(), serial: reader.varint() } };
+    case KINDS.revoke:
+      return { type: 'revoke', group: reader.varint() };
+    default:
+      throw new MalformedBytes(`record of a journal of unknown kind ${kind}`);
+  }
+}
+
+/** Empties the writer, which has records behind FRAME_HEAD_BYTES that it has skipped. @param offset where in file number `file` the frame will lie */
+export function finishFrame(writer: ByteWriter, file: number, offset: number): Uint8Array {
+  const bytes = writer.align(WORD_BYTES).finishView();
+  const length = bytes.length - FRAME_HEAD_BYTES;
+  new Int32Array(bytes.buffer, 0, 3).set([offset, length, hashBytes(bytes.subarray(FRAME_HEAD_BYTES), length, file)]);
+  return bytes;
+}
+
+export interface JournalFrames {
+  /** Views, up to the first frame that is wrong. */
+  readonly payloads: readonly Uint8Array[];
+  /** Of those frames. */
+  readonly wholeBytes: number;
+  /** What was flushed has gone bad. */
+  readonly isDamaged: boolean;
+}
+
+/** @param bytes of file number `file`, beginning at a multiple of 4 in their buffer */
+export function framesIn(file: number, bytes: Uint8Array): JournalFrames {
+  const words = new Int32Array(bytes.buffer, bytes.byteOffset, Math.floor(bytes.length / WORD_BYTES));
+  const payloadAt = (offset: number): Uint8Array | undefined => {
+    const at = offset / WORD_BYTES;
+    if (words[at] !== offset) return undefined;
+    const [length = 0, hash] = words.subarray(at + 1, at + 3);
+    const start = offset + FRAME_HEAD_BYTES;
+    if (length <= 0 || length % WORD_BYTES !== 0 || start + length > bytes.length) return undefined;
+    const payload = bytes.subarray(start, start + length);
+    return hashBytes(payload, length, file) === hash ? payload : undefined;
+  };
+  const payloads: Uint8Array[] = [];
+  let wholeBytes = 0;
+  for (let payload = payloadAt(0); payload !== undefined; payload = payloadAt(wholeBytes)) {
+    payloads.push(payload);
+    wholeBytes += FRAME_HEAD_BYTES + payload.length;
+  }
+  for (let offset = wholeBytes + WORD_BYTES; offset < bytes.length; offset += WORD_BYTES) {
+    if (payloadAt(offset) !== undefined) return { payloads, wholeBytes, isDamaged: true };
+  }
+  return { payloads, wholeBytes, isDamaged: false };
+}

@@ -1,0 +1,198 @@
+/**
+ * Makes of the images and the journal that a process finds on its disk what its predecessor held when it flushed last (docs/replication.md, I31).
+ *
+ * The journal speaks for a group from the record that begins it, or names its image, until one revokes that or something of the journal is missing.
+ * Entries are applied as far as they were on the disks of all members, and wait in the log beyond: so no member is ahead of any primary's log.
+ * What the journal does not speak for any more is only bytes.
+ */
+import { assertNever } from '../base/assert.js';
+import { MalformedBytes } from '../base/byte-reader.js';
+import type { ErasureCodec } from '../erasure/erasure-codec.js';
+import { seedOfCluster, SipKeyHash } from '../store/key-hash.js';
+import { PartitionStore } from '../store/partition-store.js';
+import { EMPTY_HEADER } from './entry-codec.js';
+import { discard, heldPositions, type ImageHead } from './group-image.js';
+import type { ImageMemory, ReadImage } from './image-codec.js';
+import { framesIn, type JournalLife, type JournalRecord, recordsIn } from './journal-codec.js';
+import type { LogEntry } from './messages.js';
+import { ParityFolds, ParityShards } from './parity-shards.js';
+import { PartitionLog } from './partition-log.js';
+import { applierTo, applyThrough, type EntryApplier, imageOfState, type PartitionState } from './partition-state.js';
+import { SegmentCandidates } from './reusable-segments.js';
+
+export interface ReplayParts extends ImageMemory {
+  codecOf(k: number, m: number): ErasureCodec;
+}
+
+/** What the next life goes on from. */
+export interface ReadJournal {
+  /** Lengths by number, ascending, without torn ends. */
+  readonly files: ReadonlyMap<number, number>;
+  readonly lives: readonly JournalLife[];
+  /** Earlier maps may name others. */
+  readonly mapIndex: number;
+  /** By group that it speaks for: the first file that this takes. */
+  readonly firstFiles: ReadonlyMap<number, number>;
+}
+
+/** Records between two turns of others. */
+const RECORDS_A_STEP = 64;
+
+export class JournalReplay {
+  /** Files of which something is missing that was flushed. */
+  readonly damagedFiles: number[] = [];
+  private readonly parts: ReplayParts;
+  /** By group, until the journal names them. */
+  private readonly images: Map<number, ReadImage>;
+  private readonly groups = new Map<number, ReplayedGroup>();
+  private readonly firstFiles = new Map<number, number>();
+  private readonly files = new Map<number, number>();
+  private lives: readonly JournalLife[] = [];
+  private mapIndex = 0;
+  private m = 0;
+
+  /** Takes the images over. */
+  constructor(images: readonly ReadImage[], parts: ReplayParts) {
+    this.parts = parts;
+    this.images = new Map(images.map((image) => [image.group, image]));
+  }
+
+  /** Files in ascending order. `bytes` are handed over. */
+  *take(file: number, bytes: Uint8Array): Generator<void, void> {
+    const { payloads, wholeBytes, isDamaged } = framesIn(file, bytes);
+    if (this.files.size > 0 && !this.files.has(file - 1)) this.onDamaged(file - 1);
+    this.files.set(file, wholeBytes);
+    let count = 0;
+    for (const payload of payloads) {
+      for (const record of recordsIn(payload)) {
+        this.onRecord(file, record);
+        if (++count % RECORDS_A_STEP === 0) yield;
+      }
+    }
+    if (isDamaged) this.onDamaged(file);
+  }
+
+  /** Hands all images over. No journal: there were no files. */
+  finish(): { readonly images: readonly ReadImage[]; readonly journal: ReadJournal | undefined } {
+    const { images, files, lives, mapIndex, firstFiles } = this;
+    for (const [group, replayed] of this.groups) {
+      const finished = replayed.finish(firstFiles.has(group) ? lives : undefined);
+      const image = { ...finished, mapIndex: Math.max(finished.mapIndex, mapIndex) };
+      const other = images.get(group);
+      // One that the journal has not named is of a stop, or of a life that has ended since.
+      const [used, unused] = other === undefined || firstFiles.has(group) ? [image, other] : [other, image];
+      images.set(group, used);
+      if (unused !== undefined) discard(unused, this.parts.pool);
+    }
+    return {
+      images: [...images.values()],
+      journal: files.size === 0 ? undefined : { files, lives, mapIndex, firstFiles },
+    };
+  }
+
+  private onRecord(file: number, record: JournalRecord): void {
+    switch (record.type) {
+      case 'head':
+        this.m = record.m;
+        if ((this.files.get(file - 1) ?? record.previousBytes) !== record.previousBytes) this.onDamaged(file - 1);
+        return;
+      case 'lives':
+        this.lives = record.lives;
+        this.mapIndex = record.mapIndex;
+        return;
+      case 'entry':
+        return this.spokenFor(record.group)?.append(record.position, record.entry);
+      case 'durable':
+        return this.spokenFor(record.group)?.apply(record.position, record.index);
+      case 'begin':
+        return this.begin(file, this.emptyImage(record.head));
+      case 'cut': {
+        const image = this.images.get(record.group);
+        if (image?.cut?.life !== record.name.life || image.cut.serial !== record.name.serial) return;
+        this.images.delete(record.group);
+        return this.begin(file, image);
+      }
+      case 'revoke':
+        return void this.firstFiles.delete(record.group);
+      default:
+        assertNever(record, 'record of a journal');
+    }
+  }
+
+  private spokenFor(group: number): ReplayedGroup | undefined {
+    return this.firstFiles.has(group) ? this.groups.get(group) : undefined;
+  }
+
+  private onDamaged(file: number): void {
+    if (!this.damagedFiles.includes(file)) this.damagedFiles.push(file);
+    this.firstFiles.clear();
+  }
+
+  private begin(file: number, image: ReadImage): void {
+    const before = this.groups.get(image.group);
+    if (before !== undefined) discard(before.finish(undefined), this.parts.pool);
+    this.groups.set(image.group, new ReplayedGroup(image, this.m, this.parts));
+    this.firstFiles.set(image.group, file);
+  }
+
+  private emptyImage(head: ImageHead): ReadImage {
+    const { pool, layout } = this.parts;
+    const hash = new SipKeyHash(seedOfCluster(head.clusterId));
+    const partitions = heldPositions(head).map((position) => ({
+      position,
+      store: new PartitionStore(pool, layout, hash),
+      ...{ appliedIndex: head.logStarts[position] ?? 0, appliedEpoch: 0, header: EMPTY_HEADER, entries: [] },
+    }));
+    const parity = { shards: [], owed: [] };
+    return { ...head, lives: [], partitions, parity, kept: new SegmentCandidates(), damaged: 0 };
+  }
+}
+
+/** An image that takes entries, as a backup does. */
+class ReplayedGroup {
+  private readonly image: ReadImage;
+  private readonly parity: ParityShards | undefined;
+  /** By position. */
+  private readonly partitions = new Map<number, { readonly state: PartitionState; readonly applier: EntryApplier }>();
+
+  constructor(image: ReadImage, m: number, parts: ReplayParts) {
+    const { place, logStarts } = image;
+    const k = logStarts.length;
+    this.image = image;
+    this.parity = place < k ? undefined : new ParityShards(parts.codecOf(k, m), place - k, parts.layout, parts.pool);
+    this.parity?.putIn(image.parity);
+    for (const { position, store, appliedIndex, appliedEpoch, header, entries } of image.partitions) {
+      const log = new PartitionLog(appliedIndex, appliedEpoch);
+      log.append(entries);
+      const applier = applierTo(store, this.parity && new ParityFolds(this.parity, position), new Set());
+      this.partitions.set(position, { state: { store, log, appliedIndex, header }, applier });
+    }
+  }
+
+  append(position: number, entry: LogEntry): void {
+    const { log, appliedIndex = Infinity } = this.partitions.get(position)?.state ?? {};
+    if (log === undefined || entry.index <= appliedIndex || entry.index > log.lastIndex + 1) {
+      throw new MalformedBytes(`entry ${entry.index} of the journal does not follow those before it`);
+    }
+    if (entry.index <= log.lastIndex) log.truncateFrom(entry.index);
+    log.append([entry]);
+  }
+
+  apply(position: number, index: number): void {
+    const partition = this.partitions.get(position);
+    if (partition === undefined || index > partition.state.log.lastIndex) {
+      throw new MalformedBytes(`the journal lacks entry ${index}, which it calls flushed`);
+    }
+    applyThrough(partition.state, index, partition.applier);
+    partition.state.log.dropThrough(index);
+  }
+
+  /** @param lives undefined: the journal does not speak for it */
+  finish(lives: readonly JournalLife[] | undefined): ReadImage {
+    const partitions = [...this.partitions].map(([position, { state }]) => imageOfState(position, state));
+    const image = { ...this.image, partitions, parity: this.parity?.takeOut() ?? this.image.parity };
+    if (lives === undefined) return image;
+    const partial = lives.filter(({ isWhole }) => !isWhole).map(({ incarnation }) => incarnation);
+    return { ...image, lives: lives.map(({ incarnation }) => incarnation), journal: { partial } };
+  }
+}

@@ -1,0 +1,208 @@
+/** Five nodes with journals, on virtual time. Group 0 has data on n1, n2, n3 and parity on n4, n5. */
+import { describe, expect, test } from 'vitest';
+import { DcacheError } from '../../../../src/base/errors.js';
+import type { ClusterMap } from '../../../../src/cluster/cluster-map.js';
+import { NEWEST_CLUSTER_VERSION } from '../../../../src/cluster/cluster-version.js';
+import type { Persist } from '../../../../src/cluster/members.js';
+import { partitionOfSlot, slotOf } from '../../../../src/cluster/slots.js';
+import type { KvRequest } from '../../../../src/store/requests.js';
+import { applyAll, groupOf, newMap } from '../../../cluster/some-maps.js';
+import { ValueFiles } from '../../../support/memory-disk.js';
+import { bytes, set } from '../served-partition.js';
+import { type Outcome, VirtualNodes } from '../virtual-nodes.js';
+
+const MAP: ClusterMap = { ...newMap(3, 2), groups: newMap(3, 2).groups.slice(0, 1) };
+const ALL = [1, 2, 3, 4, 5];
+/** That n1 leads. */
+const KEYS = Array.from({ length: 900 }, (_, i) => bytes(`key-${i}`)).filter(
+  (key) => partitionOfSlot(slotOf(key), 1, 3).position === 0,
+);
+const KEY = KEYS[0] ?? bytes('');
+const write = (value: string, key = KEY): KvRequest => set(value, { key });
+
+async function clusterWith(persist: Persist): Promise<VirtualNodes> {
+  const cluster = new VirtualNodes(5);
+  Object.assign(cluster, { persist, clusterVersion: NEWEST_CLUSTER_VERSION });
+  await cluster.tellMap(10, MAP);
+  return cluster;
+}
+
+/** All nodes lose their power, and the map puts their heirs in. @param folders of some, in place of their own */
+async function cutPower(cluster: VirtualNodes, type: 'resume' | 'undo', folders: ValueFiles[] = []): Promise<void> {
+  const { map } = cluster.node(1).side;
+  const successions = ALL.map((number) => {
+    const member = cluster.node(number).self;
+    return { member, heir: cluster.restart(number, folders[number]).self.incarnation };
+  });
+  await cluster.tellMap(20, applyAll(map, [{ type, group: 0, epoch: groupOf(map).epoch, successions }]));
+}
+
+async function valueOf(cluster: VirtualNodes, key = KEY): Promise<string | undefined> {
+  const reply = await cluster.execute(1, { type: 'get', key }, 20);
+  return reply !== undefined && 'value' in reply && reply.value instanceof Uint8Array
+    ? Buffer.from(reply.value).toString()
+    : undefined;
+}
+
+const versionOf = (outcome: Outcome): number => (outcome !== undefined && 'version' in outcome ? outcome.version : NaN);
+
+async function fill(cluster: VirtualNodes, letter: string): Promise<void> {
+  const requests = KEYS.map((key) => write(letter.repeat(3_000), key));
+  const outcomes = await cluster.executeAll(requests, 5_000, () => undefined);
+  expect(outcomes.filter((outcome) => !(versionOf(outcome) > 0))).toEqual([]);
+}
+
+describe('with always', () => {
+  test('a write is answered when all members have flushed it, and is there after a power cut', async () => {
+    const cluster = await clusterWith('always');
+    cluster.flushMs = 100;
+    expect(await cluster.execute(1, write('slow'), 90)).toBeUndefined();
+    await cluster.scheduler.advance(100);
+    cluster.flushMs = 5;
+    expect(await cluster.execute(1, write('kept'), 10)).toMatchObject({ applied: true });
+    await cutPower(cluster, 'resume');
+    expect(cluster.node(4).saved).toMatchObject([{ isJournaled: true, isPartial: false }]);
+    expect(await valueOf(cluster)).toBe('kept');
+  });
+
+  test('the journal stays about as long as what a node holds, and images and journal have the last of all', async () => {
+    const cluster = await clusterWith('always');
+    Object.assign(cluster.diskRules, { fileBytes: 200_000, leastJournalBytes: 400_000 });
+    for (const letter of 'abcdefghijkl') await fill(cluster, letter);
+    await cluster.scheduler.advance(2_000);
+    const { side, values } = cluster.node(1);
+    expect(values.images.size).toBe(1);
+    expect(side.checkpoints?.journalBytes).toBeLessThan(2 * side.storeStats.bytes);
+    await cutPower(cluster, 'resume');
+    for (const key of KEYS.slice(0, 40)) expect(await valueOf(cluster, key)).toBe('l'.repeat(3_000));
+  });
+
+  test('a process that goes through old maps gives nothing up for lives that the journal has forgotten', async () => {
+    const cluster = await clusterWith('always');
+    cluster.diskRules.fileBytes = 1;
+    await cutPower(cluster, 'resume');
+    await cluster.scheduler.advance(1_000);
+    await cluster.execute(1, write('kept'));
+    const { side, saved } = cluster.restart(1);
+    side.onEvents([
+      { type: 'view', view: cluster.view() },
+      { type: 'map', index: 10, map: MAP },
+    ]);
+    expect(saved).toMatchObject([{ incarnation: 2 }]);
+    expect(side.notServing).toContain('waits for the others');
+  });
+
+  test('a node whose disk is full refuses writes, answers reads, asks to leave, and goes on when there is room', async () => {
+    const cluster = await clusterWith('always');
+    const { disk, reports, side } = cluster.node(1);
+    await cluster.execute(1, write('old', KEYS[1]));
+    disk.isFull = true;
+    expect(await cluster.execute(1, write('under way'))).toBeUndefined();
+    expect(await cluster.execute(1, write('refused'))).toMatchObject({ code: 'DISK_FULL' });
+    expect(await valueOf(cluster, KEYS[1])).toBe('old');
+    expect([reports.at(-1)?.leaving, side.checkpoints?.failure]).toEqual([true, expect.stringContaining('ENOSPC')]);
+    disk.isFull = false;
+    await cluster.scheduler.advance(1_500);
+    expect([reports.at(-1)?.leaving, side.checkpoints?.failure]).toEqual([false, undefined]);
+    await cutPower(cluster, 'resume');
+    expect(await valueOf(cluster)).toBe('under way');
+  });
+
+  test.each([1, 4])(
+    'n%i ends, and disowns its disk, when that has lost what others know to be committed',
+    async (number) => {
+      const cluster = await clusterWith('always');
+      const folders: ValueFiles[] = [];
+      folders[number] = new ValueFiles(cluster.node(number).values);
+      for (const value of ['one', 'two']) await cluster.execute(1, write(value));
+      await cutPower(cluster, 'resume', folders);
+      await cluster.scheduler.advance(100);
+      expect(ALL.filter((each) => cluster.node(each).failures.length > 0)).toEqual([number]);
+      expect(cluster.node(number).failures).toMatchObject([{ code: 'DATA_CORRUPT' }]);
+      expect(cluster.restart(number).saved).toEqual([]);
+    },
+  );
+
+  test.each(['a wrong byte', 'a missing file', 'a file that is cut off'])(
+    'a journal with %s names no life',
+    async (harm) => {
+      const cluster = await clusterWith('always');
+      cluster.diskRules.fileBytes = 4_000;
+      for (const letter of 'abcdefgh') await cluster.execute(1, write(letter.repeat(3_000)));
+      const folder = new ValueFiles(cluster.node(1).values);
+      const file = folder.journal.get(2) ?? expect.unreachable('there are several files');
+      if (harm === 'a missing file') folder.journal.delete(2);
+      else folder.journal.set(2, harm === 'a wrong byte' ? file.with(100, 0) : file.slice(0, -8));
+      expect(cluster.restart(1, folder).saved).toEqual([]);
+    },
+  );
+});
+
+describe('with everysec', () => {
+  test('a power cut undoes the last second and no more, and no version is given twice', async () => {
+    const cluster = await clusterWith('everysec');
+    await cluster.execute(1, write('flushed'), 1_000 + 2 * cluster.flushMs);
+    const undone = versionOf(await cluster.execute(1, write('undone'), 4));
+    await cutPower(cluster, 'undo');
+    expect(cluster.node(1).saved).toMatchObject([{ isPartial: true }]);
+    expect(await valueOf(cluster)).toBe('flushed');
+    expect(versionOf(await cluster.execute(1, write('next')))).toBeGreaterThan(undone);
+  });
+
+  test('a flush of all keys is answered when it is on all disks', async () => {
+    const cluster = await clusterWith('everysec');
+    await cluster.execute(1, write('flushed'), 1_100);
+    let answeredAtMs = 0;
+    const onAnswer = (outcome: Outcome): void => {
+      if (!(outcome instanceof DcacheError)) answeredAtMs = cluster.scheduler.nowMs();
+    };
+    cluster.node(1).side.ask({ type: 'flush' }, 5_000, false, { onReply: onAnswer, onFailure: onAnswer });
+    for (let waitedMs = 0; answeredAtMs === 0 && waitedMs < 2_000; waitedMs++) await cluster.scheduler.advance(1);
+    await cutPower(cluster, 'undo');
+    expect(answeredAtMs).toBeGreaterThan(0);
+    expect(await cluster.execute(1, { type: 'get', key: KEY })).toMatchObject({ value: null });
+  });
+
+  test('an image takes the place of the old one only when all members have flushed as far', async () => {
+    const cluster = await clusterWith('everysec');
+    const { diskRules } = cluster;
+    Object.assign(diskRules, { secondMs: 60_000, frameBytes: Infinity, fileBytes: 1_000 });
+    await fill(cluster, 'a');
+    // Only n4 cuts one, and flushes for that.
+    Object.assign(cluster.node(4).side.checkpoints?.of(0) ?? {}, { isLacking: true });
+    await cluster.scheduler.advance(2_000);
+    expect(cluster.node(4).values.images.size).toBe(0);
+    await cluster.scheduler.advance(60_000);
+    expect(cluster.node(4).values.images.size).toBe(1);
+  });
+
+  test('a node whose disk is full goes on from memory, says so, and begins anew when there is room', async () => {
+    const cluster = await clusterWith('everysec');
+    const { disk, side, values } = cluster.node(4);
+    disk.isFull = true;
+    await cluster.execute(1, write('one'), 1_600);
+    expect(await cluster.execute(1, write('two'), 4)).toMatchObject({ applied: true });
+    expect(side.checkpoints).toMatchObject({ failure: expect.stringContaining('ENOSPC') as string, unsavedGroups: 1 });
+    expect(values.journal.size).toBe(0);
+    disk.isFull = false;
+    await cluster.scheduler.advance(cluster.diskRules.retryMs + 2_000);
+    expect(side.checkpoints).toMatchObject({ failure: undefined, unsavedGroups: 0 });
+  });
+});
+
+test('the setting is changed under load: to always, which saves what is there, and back, which leaves nothing', async () => {
+  const cluster = await clusterWith('stop');
+  const unsaved = (): (number | undefined)[] => cluster.nodes.map(({ side }) => side.checkpoints?.unsavedGroups);
+  await fill(cluster, 'a');
+  cluster.persist = 'always';
+  expect(unsaved()).toEqual([1, 1, 1, 1, 1]);
+  await fill(cluster, 'b');
+  await cluster.scheduler.advance(2_000);
+  expect(unsaved()).toEqual([0, 0, 0, 0, 0]);
+  await cutPower(cluster, 'resume');
+  expect(await valueOf(cluster, KEYS.at(-1))).toBe('b'.repeat(3_000));
+  cluster.persist = 'stop';
+  await fill(cluster, 'c');
+  await cluster.scheduler.advance(2_000);
+  expect(cluster.nodes.map(({ values }) => values.images.size + values.journal.size)).toEqual([0, 0, 0, 0, 0]);
+});

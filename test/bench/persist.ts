@@ -1,0 +1,97 @@
+/**
+ * `npm run bench -- persist`: sets a second of three nodes, RS(2,1), with each setting of --persist, beside Redis with each `appendfsync`. 50 connections,
+ * 100,000 keys; systems take turns, and each is loaded for a minute in all, so that images are cut and Redis rewrites its file. Linux only.
+ *
+ *   --rounds=6 --seconds=10 --value-bytes=100
+ *   --kills=10 --mib=2048     instead: five nodes with so many values are killed together under 32 writers, so often with each setting
+ */
+import { parseArgs } from 'node:util';
+import { median } from '../../src/bench/measure/statistics.js';
+import { redisVersion, startRedisServers } from '../../src/bench/rivals/redis.js';
+import { describeMachine } from '../../src/bench/run/machine.js';
+import { untilStopped } from '../../src/bench/run/stop-signals.js';
+import { plainTable } from '../../src/cli/tables.js';
+import { killTogether } from './persist/kills.js';
+import { type LapResult, runLap } from './redis/lap.js';
+import { startDcache, type System } from './redis/systems.js';
+
+const { values: flags } = parseArgs({
+  options: {
+    rounds: { type: 'string', default: '6' },
+    seconds: { type: 'string', default: '10' },
+    'value-bytes': { type: 'string', default: '100' },
+    kills: { type: 'string' },
+    mib: { type: 'string', default: '2048' },
+  },
+});
+const WARM_UP_MS = 3_000;
+/** Of dcache, and what Redis calls the like. */
+const SETTINGS = [
+  ['stop', 'no'],
+  ['everysec', 'everysec'],
+  ['always', 'always'],
+] as const;
+
+interface Contender extends Pick<System, 'name' | 'doors' | 'pids' | 'stop'> {
+  readonly laps: LapResult[];
+  /** With the first setting. */
+  readonly first: Contender | undefined;
+}
+
+async function startAll(signal: AbortSignal, started: Contender[]): Promise<void> {
+  for (const [persist] of SETTINGS) {
+    const system = await startDcache('ecc', undefined, undefined, { persist });
+    started.push({ ...system, name: `dcache, --persist ${persist}`, laps: [], first: started[0] });
+  }
+  for (const [, fsync] of redisVersion() === undefined ? [] : SETTINGS) {
+    const servers = await startRedisServers(0, signal, undefined, ['--appendonly', 'yes', '--appendfsync', fsync]);
+    const doors = servers.ports.map((port) => ({ host: '127.0.0.1', port }));
+    started.push({ ...servers, doors, name: `Redis, appendfsync ${fsync}`, laps: [], first: started[SETTINGS.length] });
+  }
+}
+
+function lapOf({ doors, pids }: Contender, seed: number, ms: number): Promise<LapResult> {
+  const shape = { operation: 'set', valueBytes: Number(flags['value-bytes']), replicas: 0 } as const;
+  return runLap({ doors, pids, shape, connections: 50, depth: 1, keys: 100_000, random: { seed, ms } });
+}
+
+function rowOf({ name, laps, first }: Contender): string[] {
+  const rate = ({ answered, seconds }: LapResult): number => answered / seconds;
+  const whole = (number: number): string => Math.round(number).toLocaleString('en-US');
+  const rates = laps.map(rate);
+  const share = median(laps.map((lap, i) => rate(lap) / rate(first?.laps[i] ?? lap)));
+  return [
+    ...[name, whole(median(rates)), `${whole(Math.min(...rates))} to ${whole(Math.max(...rates))}`, share.toFixed(2)],
+    whole(median(laps.map(({ systemCpuSeconds, answered }) => (1e6 * systemCpuSeconds) / answered))),
+    median(laps.map(({ p99Ms }) => p99Ms)).toFixed(1),
+    whole(laps.reduce((sum, { failed }) => sum + failed, 0)),
+  ];
+}
+
+async function compare(signal: AbortSignal): Promise<string> {
+  const contenders: Contender[] = [];
+  try {
+    await startAll(signal, contenders);
+    for (const contender of contenders) await lapOf(contender, 0, WARM_UP_MS);
+    for (let round = 1; round <= Number(flags.rounds); round++) {
+      process.stderr.write(`round ${round} of ${flags.rounds}\n`);
+      for (const contender of contenders) {
+        signal.throwIfAborted();
+        contender.laps.push(await lapOf(contender, round, 1000 * Number(flags.seconds)));
+      }
+    }
+    return plainTable(['', 'sets a second', 'spread', 'share', 'µs each', 'p99 ms', 'failed'], contenders.map(rowOf));
+  } finally {
+    await Promise.all(contenders.map((contender) => contender.stop()));
+  }
+}
+
+const isCount = (text = '1'): boolean => Number(text) > 0 && Number(text) < Infinity;
+if (![flags.rounds, flags.seconds, flags['value-bytes'], flags.kills, flags.mib].every((text) => isCount(text))) {
+  process.stderr.write('all options take numbers above 0\n');
+  process.exit(2);
+}
+const told =
+  flags.kills === undefined ? await untilStopped(compare) : await killTogether(Number(flags.kills), Number(flags.mib));
+const { cpus, cpuModel, node, loadAverage } = describeMachine(true);
+process.stdout.write(`${told}\n\n${cpus} x ${cpuModel}, load ${loadAverage.toFixed(1)}, Node ${node}\n`);

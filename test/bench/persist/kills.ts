@@ -1,0 +1,118 @@
+/** Five nodes of RS(3,2) are killed at the same moment while 32 writers work, and started again: what is missing of what was acknowledged. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { setPersist } from '../../../src/adapters/grpc/cluster-client.js';
+import { inBatches } from '../../../src/bench/run/requests.js';
+import { plainTable } from '../../../src/cli/tables.js';
+import { isWhole } from '../../../src/cluster/redundancy.js';
+import { bufferCodec, DcacheClient, DcacheError } from '../../../src/index.js';
+import { ProcessCluster } from '../../support/process-cluster.js';
+import { fill, keyOf, valueOf } from '../ecc/entries.js';
+import { eccShape, RS_3_2 } from '../ecc/shapes.js';
+
+const SIZE = { keyBytes: 16, valueBytes: 1024 };
+const WRITERS = 32;
+const UNWATCHED = { signal: new AbortController().signal, onProgress: () => undefined };
+
+/** Entries are overwritten in their order, each once, with the value of an entry so much further on. */
+class Trial {
+  private readonly cluster: ProcessCluster;
+  private readonly client: DcacheClient<Buffer>;
+  private readonly entries: number;
+  private written = 0;
+
+  constructor(cluster: ProcessCluster, client: DcacheClient<Buffer>, entries: number) {
+    this.cluster = cluster;
+    this.client = client;
+    this.entries = entries;
+  }
+
+  async set(persist: string): Promise<void> {
+    await setPersist(this.cluster.endpoints[0] ?? '', persist, 10_000);
+    await this.untilSaved(persist);
+  }
+
+  /** @returns a row of the table */
+  async kill(persist: string): Promise<string[]> {
+    const { cluster, client } = this;
+    const acknowledgedAtMs = new Map<number, number>();
+    let killedAtMs = Infinity;
+    const write = async (): Promise<void> => {
+      while (killedAtMs === Infinity && this.written < this.entries) {
+        const n = this.written++;
+        try {
+          await client.set(keyOf(SIZE, n), this.laterValueOf(n), { timeoutMs: 1_000 });
+          acknowledgedAtMs.set(n, performance.now());
+        } catch (error) {
+          if (!(error instanceof DcacheError)) throw error;
+        }
+      }
+    };
+    const writers = Promise.all(Array.from({ length: WRITERS }, write));
+    await sleep(2_500 + 1_000 * Math.random());
+    killedAtMs = performance.now();
+    for (const id of cluster.founders) cluster.node(id).signal('SIGKILL');
+    await Promise.all([writers, ...cluster.founders.map((id) => cluster.node(id).ended)]);
+    const startedAtMs = performance.now();
+    await Promise.all(cluster.founders.map((id) => cluster.start(id)));
+    await cluster.untilServing();
+    const serving = ((performance.now() - startedAtMs) / 1000).toFixed(1);
+    await this.untilSaved(persist);
+    const numbers = [...acknowledgedAtMs.keys()];
+    const missing = await this.differing(numbers, (n, value) => value.equals(this.laterValueOf(n)));
+    const oldestMs = missing.reduce((most, n) => Math.max(most, killedAtMs - (acknowledgedAtMs.get(n) ?? 0)), 0);
+    return [persist, `${numbers.length}`, `${missing.length}`, oldestMs.toFixed(0), serving];
+  }
+
+  /** Of all entries: those that have neither of the values that they may have. */
+  async countWrong(): Promise<number> {
+    const isRight = (n: number, value: Buffer): boolean =>
+      value.equals(valueOf(SIZE, n)) || (n < this.written && value.equals(this.laterValueOf(n)));
+    const numbers = Array.from({ length: this.entries }, (_, n) => n);
+    return (await this.differing(numbers, isRight)).length;
+  }
+
+  private laterValueOf(n: number): Buffer {
+    return valueOf(SIZE, n + this.entries);
+  }
+
+  private async differing(all: readonly number[], isRight: (n: number, value: Buffer) => boolean): Promise<number[]> {
+    const found: number[] = [];
+    await inBatches(all.length, SIZE.keyBytes + SIZE.valueBytes, UNWATCHED, async (places) => {
+      const numbers = places.map((place) => all[place] ?? 0);
+      const values = await this.client.mget(numbers.map((n) => keyOf(SIZE, n)));
+      found.push(...numbers.filter((n, i) => !isRight(n, values[i] ?? Buffer.alloc(0))));
+    });
+    return found;
+  }
+
+  private async untilSaved(persist: string): Promise<void> {
+    await this.cluster.until(`the cluster is whole, and on its disks with ${persist}`, async () => {
+      const report = await this.cluster.status('n1');
+      const disks = report?.nodes.map(({ ecc }) => ecc?.persistence) ?? [];
+      return isWhole(report) && disks.every((disk) => disk?.persist === persist && disk.unsavedGroups === 0);
+    });
+  }
+}
+
+export async function killTogether(times: number, mebibytes: number): Promise<string> {
+  const entries = Math.floor((mebibytes * 2 ** 20) / SIZE.valueBytes);
+  const cluster = await ProcessCluster.start(eccShape(RS_3_2));
+  const client = new DcacheClient({ endpoints: cluster.endpoints, codec: bufferCodec, timeoutMs: 20_000 });
+  try {
+    await fill(client, SIZE, 0, entries);
+    const trial = new Trial(cluster, client, entries);
+    const rows: string[][] = [];
+    for (const persist of ['always', 'everysec']) {
+      await trial.set(persist);
+      for (let time = 0; time < times; time++) {
+        rows.push(await trial.kill(persist));
+        process.stderr.write(`${rows.at(-1)?.join(' ')}\n`);
+      }
+    }
+    const head = ['--persist', 'acknowledged', 'missing', 'the oldest of them, ms', 'serving after s'];
+    return `${plainTable(head, rows)}\n\n${await trial.countWrong()} of ${entries} values are wrong or gone`;
+  } finally {
+    await client.close();
+    await cluster.stop();
+  }
+}

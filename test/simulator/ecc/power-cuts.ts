@@ -1,0 +1,246 @@
+/**
+ * Runs in which nodes keep journals: the setting changes, disks fill, and the power of more than m machines is cut. What is checked then
+ * (docs/replication.md):
+ *
+ * - I31: whenever a member ends, a disk that calls its life whole has all that is committed; and nobody comes in sync without being on his disk.
+ * - I32: only what too few members are left of is undone, never what was called durable, and no version is given twice. To the history, what was
+ *   answered from the first entry on that is undone has an unknown outcome.
+ */
+import type { DiskRules } from '../../../src/actors/ecc/disk/value-disk.js';
+import {
+  type Group,
+  type GroupMember,
+  membersOf,
+  neededMembers,
+  sameMember,
+} from '../../../src/cluster/cluster-map.js';
+import type { Persist } from '../../../src/cluster/members.js';
+import { partitionOfSlot, slotOf } from '../../../src/cluster/slots.js';
+import type { KvInput, KvResult } from '../../checker/kv-model.js';
+import { type HistoryEvent } from '../../checker/recorder.js';
+import { DISK_FULL, POWER_CUT } from '../fault-counts.js';
+import type { Mishap, MishapContext } from '../mishap-kinds.js';
+import type { SimNode } from '../node.js';
+import type { JournalParameters } from '../scenario/ecc-parameters.js';
+import type { World } from '../world.js';
+import { type EccCluster, lifeOf } from './ecc-cluster.js';
+import type { EccLife } from './ecc-life.js';
+import type { EccSimPlane } from './ecc-plane.js';
+import type { LogChecker } from './invariants/log-checker.js';
+import type { MapChange } from './invariants/map-checker.js';
+import type { LossOracle } from './loss-oracle.js';
+import type { ValueFolders } from './value-folders.js';
+
+const TRY_AGAIN_MS = 23;
+/** About as long as it takes until lives go on. */
+const CUT_AGAIN_WITHIN_MS = 1_500;
+
+export function diskRulesOf(journals: JournalParameters | undefined): DiskRules {
+  const { secondMs = 1_000, fileBytes = 20_000 } = journals ?? {};
+  return {
+    ...{ secondMs, fileBytes, frameBytes: 30_000, mostUnflushedBytes: 60_000 },
+    ...{ leastJournalBytes: 2 * fileBytes, retryMs: 200 },
+  };
+}
+
+export interface PowerCutsParts {
+  readonly world: World;
+  readonly cluster: EccCluster;
+  readonly folders: ValueFolders;
+  readonly logs: LogChecker;
+  readonly oracle: LossOracle;
+  plane(host: string): EccSimPlane | undefined;
+  /** What was known of the states of that partition behind `index` holds no more. */
+  onUndone(name: string, index: number): void;
+}
+
+export class PowerCuts {
+  private readonly parts: PowerCutsParts;
+  /** Lives whose journals count though they are not whole. */
+  private readonly cutOff: GroupMember[] = [];
+  /** By partition: the largest version that a primary could have given, and how often it was undone by then. */
+  private readonly versions = new Map<string, { readonly version: number; readonly undone: number }>();
+  private readonly undone: { readonly name: string; readonly fromMs: number; readonly untilMs: number }[] = [];
+
+  constructor(parts: PowerCutsParts) {
+    this.parts = parts;
+  }
+
+  /** As a node knows it, who hears of a change so much later. */
+  persistAt(lateMs: number): Persist {
+    const { parameters, time } = this.parts.world;
+    return (
+      parameters.ecc?.journals?.settings.findLast(({ atMs }) => atMs <= Math.max(0, time.nowMs - lateMs))?.persist ??
+      'stop'
+    );
+  }
+
+  get mishaps(): readonly Mishap[] {
+    const cut = (context: MishapContext): boolean => {
+      this.cutSoon(context, 0, 2);
+      return true;
+    };
+    return [
+      { fault: POWER_CUT, counted: 'when it happens', strike: cut },
+      { fault: DISK_FULL, counted: 'here', strike: (context, victim) => this.fill(context, victim) },
+    ];
+  }
+
+  /** Whether the group can go back to the member's journal. */
+  counts(group: Group, member: GroupMember): boolean {
+    const isCutOff = this.cutOff.some((other) => sameMember(other, member));
+    return isCutOff && this.parts.folders.imageOf(group, member) !== undefined;
+  }
+
+  get entriesUndone(): number {
+    return this.undone.length;
+  }
+
+  /** After a turn of the node. */
+  check(life: EccLife): void {
+    if (this.parts.world.parameters.ecc?.journals === undefined) return;
+    for (const { name, group, position, replica, state } of life.states()) {
+      const primary = replica.primary(position);
+      if (primary?.serving !== true) continue;
+      const undone = life.group(group)?.undone ?? 0;
+      const version = primary.versionAt(state.log.lastIndex + 1);
+      const before = this.versions.get(name);
+      if (before !== undefined && before.undone < undone && version <= before.version) {
+        this.parts.cluster.fail('I32: no version is given twice', `${name}: ${version} after ${before.version}`);
+      }
+      this.versions.set(name, { version, undone });
+    }
+  }
+
+  /** When what it has left has been looked at. */
+  onEnded(life: EccLife): void {
+    const { cluster, folders, logs } = this.parts;
+    for (const group of cluster.map.groups) {
+      const isMember = group.inSync.some((member) => sameMember(member, life.self));
+      if (!isMember || !folders.has(group, life.self) || life.replicas.get(group.id)?.epoch !== group.epoch) continue;
+      for (const partition of folders.imageOf(group, life.self)?.partitions ?? []) {
+        const name = `${group.id}.${partition.position}`;
+        const [has, committed] = [logs.lastCommittedIn(name, partition), logs.lastCommittedOf(name)];
+        if (has >= committed) continue;
+        cluster.fail('I31: a whole journal has all that is committed', `${life.host}: ${has} of ${committed}, ${name}`);
+      }
+    }
+  }
+
+  onMapChange({ command, before, after }: MapChange): void {
+    const { cluster, world } = this.parts;
+    const group = 'group' in command ? after.groups[command.group] : undefined;
+    const earlier = before.groups[group?.id ?? -1];
+    if (group === undefined || earlier === undefined) return;
+    if (command.type === 'undo') this.onUndo(earlier, group, after.k);
+    const { settings = [] } = world.parameters.ecc?.journals ?? {};
+    if (command.type !== 'promote' || settings.length !== 1 || settings[0]?.persist !== 'always') return;
+    const checkpoints = lifeOf(cluster, command.member) && this.parts.plane(command.member.nodeId)?.checkpoints;
+    if (checkpoints === undefined || checkpoints.of(group.id).firstFile !== undefined) return;
+    cluster.fail('I31: a learner is on its disk before it is in sync', `${command.member.nodeId} in group ${group.id}`);
+  }
+
+  /** The history, with what may be undone left open. */
+  judged(events: readonly HistoryEvent<KvInput, KvResult>[]): readonly HistoryEvent<KvInput, KvResult>[] {
+    const { groups, k } = this.parts.cluster.map;
+    const openFromMs = new Map<number, number>();
+    return events.map((event) => {
+      if (event.type === 'invoke' && this.undone.length > 0) {
+        const { group, position } = partitionOfSlot(slotOf(Buffer.from(event.key, 'latin1')), groups.length, k);
+        const later = this.undone.filter(
+          ({ name, untilMs }) => name === `${group}.${position}` && event.timeMs <= untilMs,
+        );
+        openFromMs.set(event.id, Math.min(...later.map(({ fromMs }) => fromMs)));
+      }
+      const isOpen = event.type === 'done' && event.timeMs >= (openFromMs.get(event.id) ?? Infinity);
+      return isOpen ? { type: 'unknown', id: event.id, timeMs: event.timeMs } : event;
+    });
+  }
+
+  private onUndo(before: Group, after: Group, k: number): void {
+    const { cluster, folders, logs } = this.parts;
+    const left = before.inSync.filter((member) => lifeOf(cluster, member) !== undefined || folders.has(before, member));
+    if (left.length >= neededMembers(before, k) || after.lossGeneration !== before.lossGeneration + 1) {
+      cluster.fail(
+        'I32: only what is lost is undone, and told of',
+        `group ${after.id}: ${left.length} members are left`,
+      );
+    }
+    for (let position = 0; position < k; position++) {
+      const name = `${after.id}.${position}`;
+      const kept = membersOf(after, k, position).map(({ nodeId }) => {
+        const member = before.inSync.find((other) => other.nodeId === nodeId);
+        const image = member && folders.imageOf(before, member)?.partitions.find((each) => each.position === position);
+        return image === undefined ? 0 : logs.lastCommittedIn(name, image);
+      });
+      const index = Math.min(...kept);
+      const fromMs = logs.undoBehind(name, index);
+      this.parts.onUndone(name, index);
+      if (fromMs !== undefined) this.undone.push({ name, fromMs, untilMs: cluster.nowMs });
+    }
+  }
+
+  /** As soon as the disks have what the setting promises. @param cutsLeft it may come again while disks are read */
+  private cutSoon(context: MishapContext, afterMs: number, cutsLeft: number): void {
+    const { world, prng } = context;
+    world.time.after(afterMs, () => {
+      if (world.time.nowMs >= world.parameters.safetyMs) return;
+      if (!this.mayCut) return this.cutSoon(context, TRY_AGAIN_MS, cutsLeft);
+      this.cut(context);
+      if (cutsLeft > 1 && prng.chance(1, 2)) this.cutSoon(context, prng.between(1, CUT_AGAIN_WITHIN_MS), cutsLeft - 1);
+    });
+  }
+
+  private get mayCut(): boolean {
+    const { cluster, folders, oracle, world } = this.parts;
+    const persist = world.parameters.ecc?.journals?.settings.at(-1)?.persist;
+    const isSaved = (group: Group, member: GroupMember): boolean => {
+      const plane = lifeOf(cluster, member) && this.parts.plane(member.nodeId);
+      if (plane === undefined)
+        return this.counts(group, member) || folders.imageOf(group, member)?.journal?.partial.length === 0;
+      const { checkpoints } = plane;
+      const isSteady = plane.persist === persist && !plane.disk.isFull && !oracle.isDoomed(member.nodeId);
+      return isSteady && checkpoints.unsavedGroups === 0 && checkpoints.of(group.id).firstFile !== undefined;
+    };
+    const { groups } = cluster.map;
+    const isSet = (world.parameters.ecc?.journals?.settings.at(-1)?.atMs ?? 0) < cluster.nowMs;
+    return (
+      isSet && groups.length > 0 && groups.every((group) => group.inSync.every((member) => isSaved(group, member)))
+    );
+  }
+
+  private cut({ world, prng }: MishapContext): void {
+    const { cluster, folders, oracle } = this.parts;
+    const { groups, k } = cluster.map;
+    const living = world.nodes.filter(({ life }) => life !== undefined);
+    const isWhole = oracle.lacksNobody && groups.every(({ inSync, holders }) => inSync.length === holders.length);
+    // One may have power of its own, or lose its values with it: k others are left for each group.
+    const odd = isWhole && cluster.map.m > 0 && k > 1 && prng.chance(1, 2) ? prng.pick(living) : undefined;
+    const livesOn = odd !== undefined && prng.chance(1, 2);
+    const victims = living.filter((node) => !livesOn || node !== odd);
+    if (victims.length === 0) return;
+    world.faults.add(POWER_CUT);
+    for (const { host } of victims) {
+      const self = this.parts.plane(host)?.life.self;
+      if (self !== undefined) this.cutOff.push(self);
+    }
+    for (const node of victims) node.crash();
+    if (odd !== undefined && !livesOn) folders.wipe(odd.disk);
+    const withinMs = prng.pick([0, 300, 1_500]);
+    for (const node of victims) world.time.after(prng.between(0, withinMs), () => node.start());
+  }
+
+  /** Under `always` it leaves its groups meanwhile. */
+  private fill(context: MishapContext, victim: SimNode): boolean {
+    const { oracle, world } = this.parts;
+    const disk = this.parts.plane(victim.host)?.disk;
+    if (disk === undefined || !oracle.lacksNobody || !oracle.mayDisturb([victim])) return false;
+    const over = oracle.disturb([victim]);
+    disk.isFull = true;
+    world.time.after(context.prng.between(1, 1_500), () => {
+      disk.isFull = false;
+      over();
+    });
+    return true;
+  }
+}

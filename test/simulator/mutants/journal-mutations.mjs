@@ -1,0 +1,68 @@
+/** Bugs in what nodes of ecc mode keep on their disks while they run (docs/replication.md, I31 and I32). */
+
+/** @type {readonly import('./mutations.mjs').Mutation[]} */
+export const JOURNAL_MUTATIONS = [
+  {
+    name: 'acknowledged-before-the-flush',
+    breaks: 'I31: a backup acknowledges what is flushed',
+    file: 'src/replication/receiver.ts',
+    find: 'if (log.vouchedIndex >= matched) this.acknowledge(from, matched);',
+    put: 'this.acknowledge(from, matched);',
+  },
+  {
+    name: 'committed-before-the-flush',
+    breaks: 'I31: a primary commits what is flushed',
+    file: 'src/replication/primary.ts',
+    find: 'Math.min(log.vouchedIndex, hasLearners',
+    put: 'Math.min(log.lastIndex, hasLearners',
+  },
+  {
+    name: 'learner-complete-before-its-image',
+    breaks: 'I31: a learner is on its disk before it is in sync',
+    file: 'src/replication/receiver.ts',
+    find: 'this.isComplete && this.parts.journal?.mayComplete === false ? answer : undefined',
+    put: 'undefined',
+  },
+  {
+    name: 'journal-whole-without-its-mark',
+    breaks: 'I31: a life of everysec is whole only when it was stopped',
+    file: 'src/actors/ecc/disk/journal.ts',
+    find: 'isWhole: saysWhole }',
+    put: 'isWhole: true }',
+  },
+  {
+    name: 'shard-changed-under-its-image',
+    breaks: 'I31: an image is of one moment',
+    file: 'src/replication/parity-shards.ts',
+    find: 'shard.loan?.detach();',
+    put: '',
+  },
+  {
+    name: 'journal-trimmed-before-the-image',
+    breaks: 'I31: entries stay until an image has them',
+    file: 'src/actors/ecc/disk/checkpoints.ts',
+    find: 'firstFile ?? next?.file ?? Infinity',
+    put: 'next?.file ?? firstFile ?? Infinity',
+  },
+  {
+    name: 'journal-given-up-by-an-old-map',
+    breaks: 'I31: maps that name forgotten lives decide nothing',
+    file: 'src/replication/journal-replay.ts',
+    find: 'Math.max(finished.mapIndex, mapIndex)',
+    put: 'finished.mapIndex',
+  },
+  {
+    name: 'durable-by-the-primary-alone',
+    breaks: 'I32: durable is what all members have flushed',
+    file: 'src/replication/primary.ts',
+    find: 'flushed = Math.min(flushed, peer.flushed);',
+    put: '',
+  },
+  {
+    name: 'versions-given-again',
+    breaks: 'I32: no version is given twice',
+    file: 'src/replication/primary.ts',
+    find: 'return index + (this.configuration.undone ?? 0) * UNDONE_VERSIONS;',
+    put: 'return index;',
+  },
+];

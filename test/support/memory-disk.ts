@@ -1,0 +1,163 @@
+/** The disk of a node in ecc mode in memory: it takes its time, may fail, and a power cut keeps, loses or tears what was under way. */
+import type { ValueDisk } from '../../src/actors/ecc/disk/value-disk.js';
+import type { Prng } from '../../src/base/prng.js';
+import type { ReadImage } from '../../src/replication/image-codec.js';
+import { JournalReplay, type ReplayParts } from '../../src/replication/journal-replay.js';
+import { imageIn } from './images.js';
+
+/** What is flushed. Bytes are never changed. */
+export class ValueFiles {
+  /** By group. */
+  readonly images: Map<number, Uint8Array>;
+  /** By number. */
+  readonly journal: Map<number, Uint8Array>;
+
+  constructor(copyOf?: ValueFiles) {
+    this.images = new Map(copyOf?.images);
+    this.journal = new Map(copyOf?.journal);
+  }
+
+  /** As a process does that starts. */
+  read(parts: ReplayParts): ReturnType<JournalReplay['finish']> & { readonly damagedFiles: readonly number[] } {
+    const images: ReadImage[] = [...this.images.values()].map((bytes) => imageIn(bytes, parts));
+    const replay = new JournalReplay(images, parts);
+    for (const [file, bytes] of [...this.journal].sort(([a], [b]) => a - b))
+      Array.from(replay.take(file, bytes.slice()));
+    return { ...replay.finish(), damagedFiles: replay.damagedFiles };
+  }
+
+  write(file: number, offset: number, bytes: Uint8Array): void {
+    const before = this.journal.get(file) ?? new Uint8Array(0);
+    const after = new Uint8Array(Math.max(before.length, offset + bytes.length));
+    after.set(before);
+    after.set(bytes, offset);
+    this.journal.set(file, after);
+  }
+}
+
+interface Chore {
+  /** False: there is more to do. Throws where the disk fails. */
+  step(): boolean;
+  /** What a power cut leaves of it, where that is not all or nothing. */
+  tear?(prng: Prng): void;
+  readonly settle: (error?: Error) => void;
+}
+
+/** Pieces of an image that are taken in one turn. */
+const PIECES_A_STEP = 3;
+
+/** For one process. */
+export class MemoryDisk implements ValueDisk {
+  /** Nothing more can be written; files can be removed. */
+  isFull = false;
+  /** What is asked is done before the call returns. */
+  isAtOnce = false;
+  private readonly files: ValueFiles;
+  private readonly later: (task: () => void) => void;
+  private readonly lines = new Map<number | 'journal', Chore[]>();
+  private readonly unnamed = new Map<number, Uint8Array>();
+
+  /** @param later runs a task when the disk has taken its time */
+  constructor(files: ValueFiles, later: (task: () => void) => void) {
+    this.files = files;
+    this.later = later;
+  }
+
+  writeJournal(file: number, offset: number, frame: Uint8Array): Promise<void> {
+    const tear = (prng: Prng): void => {
+      const torn = frame.slice(0, prng.between(0, frame.length));
+      const from = prng.between(0, torn.length);
+      this.files.write(file, offset, torn.fill(0, from, prng.between(from, torn.length)));
+    };
+    const write = (): boolean => {
+      if (this.isFull) this.files.write(file, offset, frame.subarray(0, frame.length >> 1));
+      this.needRoom();
+      this.files.write(file, offset, frame);
+      return true;
+    };
+    return this.ask('journal', write, tear);
+  }
+
+  removeJournal(file: number): Promise<void> {
+    return this.ask('journal', () => this.files.journal.delete(file) || true);
+  }
+
+  writeImage(group: number, pieces: Iterable<Uint8Array>): Promise<void> {
+    const source = pieces[Symbol.iterator]();
+    const taken: Uint8Array[] = [];
+    return this.ask(group, () => {
+      this.needRoom();
+      for (let count = 0; count < PIECES_A_STEP; count++) {
+        const next = source.next();
+        if (next.done === true) return this.unnamed.set(group, Buffer.concat(taken)).size > 0;
+        taken.push(Uint8Array.from(next.value));
+      }
+      return false;
+    });
+  }
+
+  nameImage(group: number): Promise<void> {
+    return this.ask(group, () => {
+      const image = this.unnamed.get(group);
+      if (image === undefined) throw new Error('no image has been written');
+      this.files.images.set(group, image);
+      return this.unnamed.delete(group);
+    });
+  }
+
+  removeImage(group: number): Promise<void> {
+    return this.ask(group, () => this.files.images.delete(group) || true);
+  }
+
+  /** All that was asked is done now, and so is what will be. */
+  hurry(): void {
+    this.isAtOnce = true;
+    for (const line of this.lines.values()) while (line.length > 0) this.work(line);
+  }
+
+  /** @returns whether a write was torn */
+  cutPower(prng: Prng): boolean {
+    let isTorn = false;
+    for (const line of this.lines.values()) {
+      const [chore] = line;
+      const fate = prng.pick(['kept', 'lost', 'torn'] as const);
+      if (chore !== undefined && fate === 'kept') this.work(line);
+      else if (chore?.tear !== undefined && fate === 'torn') {
+        chore.tear(prng);
+        isTorn = true;
+      }
+      line.length = 0;
+    }
+    return isTorn;
+  }
+
+  private needRoom(): void {
+    if (this.isFull) throw new Error('ENOSPC: no space left on device');
+  }
+
+  private ask(name: number | 'journal', step: Chore['step'], tear?: Chore['tear']): Promise<void> {
+    const line = this.lines.get(name) ?? [];
+    this.lines.set(name, line);
+    return new Promise((resolve, reject) => {
+      line.push({ step, ...(tear && { tear }), settle: (error) => (error === undefined ? resolve() : reject(error)) });
+      if (this.isAtOnce) this.hurry();
+      else if (line.length === 1) this.workLater(line);
+    });
+  }
+
+  private workLater(line: Chore[]): void {
+    this.later(() => {
+      this.work(line);
+      if (line.length > 0) this.workLater(line);
+    });
+  }
+
+  private work(line: Chore[]): void {
+    try {
+      if (line[0]?.step() === true) line.shift()?.settle();
+    } catch (error) {
+      if (!(error instanceof Error && error.constructor === Error)) throw error;
+      line.shift()?.settle(error);
+    }
+  }
+}
