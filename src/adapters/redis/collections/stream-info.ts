@@ -45,8 +45,9 @@ function* inShort(stream: Stream): Steps<Readonly<Record<string, Reply>>> {
   return {
     length: stream.length,
     // Of trees that there are not: programs look for them.
-    'radix-tree-keys': stream.length === 0 ? 0 : 1,
-    'radix-tree-nodes': stream.length === 0 ? 1 : 2,
+    // As Redis would have them, with a hundred entries in a node.
+    'radix-tree-keys': Math.ceil(stream.length / 100),
+    'radix-tree-nodes': Math.ceil(stream.length / 100) + 1,
     'last-generated-id': idText(stream.lastId),
     'max-deleted-entry-id': idText(stream.deletedId),
     'entries-added': stream.added,
