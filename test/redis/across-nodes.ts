@@ -1,4 +1,7 @@
 /** What clients hear of keys that others write at other nodes: tests for a cluster that stands already (replies.test.ts). */
+import { execFile, spawnSync } from 'node:child_process';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
 import { createClient as createClient5 } from 'redis5';
 import { createClient as createClient6 } from 'redis6';
 import { afterEach, beforeEach, expect, test } from 'vitest';
@@ -9,6 +12,8 @@ import { EVENTS } from './scripts/events.js';
 import type { Line } from './scripts/script.js';
 
 const SETTING = 'notify-keyspace-events';
+const PYTHON = process.env['PYTHON'] ?? 'python3';
+const HAS_CACHING_PYTHON = spawnSync(PYTHON, ['-c', 'import redis.cache']).status === 0;
 
 /** The strings of a reply. */
 const wordsOf = (reply: string): string[] => reply.split('\r\n').filter((line) => /^[^*$>]/.test(line));
@@ -110,6 +115,17 @@ export function testAcrossNodes(cluster: () => ProcessCluster): void {
         client.destroy();
       }
     }
+  });
+
+  test('whoever asks for RESP3 is told a version that redis-py lets its cache work with', async () => {
+    expect(wordsOf(await (await connect('n2')).ask('HELLO', '3')).join(' ')).toContain('server redis version 7.4.0');
+  });
+
+  // It is no package of npm. PYTHON may name a Python that has it.
+  test.skipIf(!HAS_CACHING_PYTHON)('redis-py keeps what it reads, until it changes at another node', async () => {
+    const addresses = ['n2', 'n3'].map((id) => `redis://${cluster().planOf(id).redis}`);
+    const { stdout } = await promisify(execFile)(PYTHON, [join(import.meta.dirname, 'cached_reads.py'), ...addresses]);
+    expect(stdout.trim()).toBe('kept: 1, read: old old new');
   });
 
   test('who tracks a prefix hears of its keys, whichever node leads them, and of a flush', async () => {

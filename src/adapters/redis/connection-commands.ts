@@ -12,6 +12,8 @@ const WRONG_PASSWORD = 'WRONGPASS invalid username-password pair or user is disa
 const BEFORE_AUTH: readonly CommandFlag[] = ['no_auth', ...FLAGS];
 /** What it says for itself: programs decide by it what they may send. */
 export const REDIS_VERSION = '7.2.4';
+/** In the answer to HELLO 3 alone: redis-py keeps its cache from servers that are older, though it asks nothing of them that is new. */
+const VERSION_FOR_CACHES = '7.4.0';
 
 /** As with Redis, "default" is let in with any password where it has none, and so it is while there are no users. */
 async function authenticate({ visitor, node }: RedisClient, user: string, password: string): Promise<void> {
@@ -64,7 +66,7 @@ async function hello(client: RedisClient, args: readonly Buffer[]): Promise<Repl
   client.name = name;
   const entries: (readonly [Reply, Reply])[] = [
     ['server', 'redis'],
-    ['version', REDIS_VERSION],
+    ['version', protocol === 3 ? VERSION_FOR_CACHES : REDIS_VERSION],
     ['proto', protocol],
     ['id', client.id],
     ['mode', client.node.owners === undefined ? 'standalone' : 'cluster'],
