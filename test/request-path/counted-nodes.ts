@@ -3,6 +3,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
+import { median } from '../../src/bench/measure/statistics.js';
 import type * as StartNode from '../../src/node/start-node.js';
 import type { NodeOptions } from '../../src/node/node-options.js';
 import { freePorts } from '../support/free-ports.js';
@@ -56,11 +57,19 @@ export class CountedNodes {
     this.nodes = await Promise.all(NODES.map(start));
   }
 
-  /** What each of `requests` enters, on the average; functions that less than every second one does are somebody else's. */
-  async record(requests: number, work: () => Promise<unknown>): Promise<Way> {
-    this.counts.fill(0);
-    await work();
-    const often = [...this.counts.entries()].filter(([, count]) => count >= requests / 2);
+  /**
+   * What one request enters, where `work` makes `requests` of them. Of each function the median of the rounds counts: on a busy machine heartbeats
+   * fall into some. Functions that less than every second request enters are not its own.
+   */
+  async record(rounds: number, requests: number, work: () => Promise<unknown>): Promise<Way> {
+    const all: Uint32Array[] = [];
+    while (all.length < rounds) {
+      this.counts.fill(0);
+      await work();
+      all.push(this.counts.slice());
+    }
+    const usual = this.counts.map((_, number) => median(all.map((counts) => counts[number] ?? 0)));
+    const often = [...usual.entries()].filter(([, count]) => count >= requests / 2);
     const files = new Map<string, string>();
     for (const [number, count] of often) {
       const { file = '', name = '' } = this.build.functions[number] ?? {};
