@@ -465,7 +465,7 @@ export class ShardStore implements DataPlane, DataLinkHandler {
   }
 
   private get diskTrouble(): DcacheError | undefined {
-    if (this.checkpoints?.isStuck !== true) return undefined;
+    if (this.checkpoints?.failure === undefined || !this.checkpoints.isStuck) return undefined;
     const what = `${this.parts.self.nodeId} cannot write to its disk (${this.checkpoints.failure}); nothing is done`;
     return new DcacheError('DISK_FULL', `${what}: mend that, or do without it: dcache cluster persist stop`);
   }

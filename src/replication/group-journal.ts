@@ -11,6 +11,6 @@ export interface GroupJournal {
   onLaidDown(): void;
   /** Whether a learner that has everything may say so: its disk has it too, or promises nothing. */
   readonly mayComplete: boolean;
-  /** Primaries take no changes for a moment, so that an image can be cut of what is committed. */
-  readonly wantsRest: boolean;
+  /** Set while primaries take no changes, so that an image can be cut of what is committed. */
+  readonly restsSinceMs: number | undefined;
 }

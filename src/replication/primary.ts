@@ -64,7 +64,7 @@ export interface PrimaryParts {
   /** Of the group. */
   readonly sums: KeptSums;
   readonly pace: TransferPace;
-  readonly journal?: Pick<GroupJournal, 'wantsRest'> | undefined;
+  readonly journal?: Pick<GroupJournal, 'restsSinceMs'> | undefined;
   readonly emit: (effect: Effect) => void;
 }
 
@@ -153,7 +153,7 @@ export class Primary {
       log.bytesBetween(this.commitIndex, log.lastIndex) >= LIMITS.maxPartitionUncommittedBytes ||
       log.lastIndex + LIMITS.maxEntriesPerChange >= this.configuration.versionFloor ||
       log.lastIndex - log.durableIndex >= UNDONE_VERSIONS / 2 ||
-      this.parts.journal?.wantsRest === true ||
+      this.parts.journal?.restsSinceMs !== undefined ||
       this.memory.isBehind
     );
   }

@@ -176,7 +176,7 @@ export class Checkpoints {
     if (!this.isWriting && parts.scheduler.nowMs() >= this.retryAtMs) this.cutNext(journal, groups);
     journal.trim(Math.min(...groups.map(({ firstFile, next }) => firstFile ?? next?.file ?? Infinity)));
     this.cancelLook?.();
-    const isResting = groups.some(({ wantsRest }) => wantsRest);
+    const isResting = groups.some(wantsRest);
     if (!isResting && groups.every(({ next }) => next?.state !== 'written')) return;
     this.cancelLook = parts.scheduler.after(isResting ? RESTING_MS : WAITING_MS, () => this.step());
   }
@@ -250,7 +250,7 @@ export class Checkpoints {
     const { parts } = this;
     const nowMs = parts.scheduler.nowMs();
     const mostBytes = Math.max(parts.rules.leastJournalBytes, parts.heldBytes());
-    const rank = ({ wantsRest, firstFile }: KeptGroup): number => (wantsRest ? -1 : (firstFile ?? 0));
+    const rank = (group: KeptGroup): number => (wantsRest(group) ? -1 : (group.firstFile ?? 0));
     for (const group of groups.toSorted((a, b) => rank(a) - rank(b))) {
       const { firstFile, head } = group;
       if (group.next !== undefined || head === undefined || nowMs < group.sparedUntilMs) continue;
@@ -258,7 +258,7 @@ export class Checkpoints {
       const holdings = isDue || group.isLacking ? parts.replica(group.id)?.liveHoldings() : undefined;
       const isOfUse = holdings !== undefined && (isDue || holdings === 'changing' || !isLacking(head, holdings));
       if (isOfUse && holdings === 'changing' && nowMs - (group.restsSinceMs ??= nowMs) < LONGEST_REST_MS) return;
-      if (group.wantsRest) {
+      if (wantsRest(group)) {
         group.restsSinceMs = undefined;
         group.sparedUntilMs = nowMs + (isDue ? LONGEST_REST_MS : parts.rules.retryMs);
         parts.onProgress(group.id);
@@ -390,10 +390,6 @@ export class KeptGroup implements GroupJournal {
     return this.parts.journal() === undefined || (this.firstFile !== undefined && this.logs.length > 0);
   }
 
-  get wantsRest(): boolean {
-    return this.restsSinceMs !== undefined;
-  }
-
   /** Before its replica hears of it. */
   onMap(group: Group): void {
     this.head = this.parts.headOf(group);
@@ -439,4 +435,8 @@ export class KeptGroup implements GroupJournal {
     this.next?.cut.end();
     this.next = this.restsSinceMs = undefined;
   }
+}
+
+function wantsRest(group: KeptGroup): boolean {
+  return group.restsSinceMs !== undefined;
 }

@@ -83,12 +83,13 @@ describe('with always', () => {
     await cutPower(cluster, 'resume');
     await cluster.scheduler.advance(1_000);
     await cluster.execute(1, write('kept'));
+    const { incarnation } = cluster.node(1).self;
     const { side, saved } = cluster.restart(1);
     side.onEvents([
       { type: 'view', view: cluster.view() },
       { type: 'map', index: 10, map: MAP },
     ]);
-    expect(saved).toMatchObject([{ incarnation: 2 }]);
+    expect(saved).toMatchObject([{ incarnation }]);
     expect(side.notServing).toContain('waits for the others');
   });
 
