@@ -28,6 +28,7 @@ const MAX_CHECKER_STEPS = 100_000;
 interface Waiting {
   readonly client: string;
   readonly node: QueueNode;
+  readonly sinceMs: number;
 }
 
 export class QueueClients {
@@ -106,6 +107,8 @@ export class QueueClients {
     const [first] = waiting;
     if (first === undefined) return;
     const [count, beganMs] = [waiting.size, world.time.nowMs];
+    // Those who began in the same moment may be served in any order.
+    const oldest = [...waiting].filter(({ sinceMs }) => sinceMs === first.sinceMs);
     let isCalm = this.areAllInLine();
     const forget = [...waiting].map(({ node }) => node.life.topology.listen(() => (isCalm = false)));
     await this.push('the last', first.node);
@@ -113,8 +116,9 @@ export class QueueClients {
     for (const each of forget) each();
     // Whoever takes a second is passed over.
     if (!isCalm || waiting.size === count || world.time.nowMs - beganMs > 900) return;
-    if (waiting.has(first)) world.invariants.fail('I24: who has waited longest is served', `not ${first.client}`);
-    else if (count > 1) world.reach.count('waits served in their order');
+    const isPassedOver = oldest.every((one) => waiting.has(one));
+    if (isPassedOver) world.invariants.fail('I24: who has waited longest is served', `not ${first.client}`);
+    else if (count > oldest.length) world.reach.count('waits served in their order');
   }
 
   private untilTaken(): Promise<void> {
@@ -165,11 +169,12 @@ export class QueueClients {
       if (popped instanceof DcacheError) return popped.outcome === 'unknown' ? { result: false } : 'unsure';
       return popped === null ? 'nothing' : { result: true };
     };
-    const waiting = { client, node };
+    const waiting = { client, node, sinceMs: 0 };
     const leader = (): string => leaderOfKey(node.life.topology.current, QUEUE);
     const before = leader();
     const isServed = await node.run(() => {
-      const wait = node.waits.begin({ keys: [QUEUE], kind: 'list', sinceMs: this.world.time.nowMs, take });
+      waiting.sinceMs = this.world.time.nowMs;
+      const wait = node.waits.begin({ keys: [QUEUE], kind: 'list', sinceMs: waiting.sinceMs, take });
       this.waiting.add(waiting);
       if (this.prng.chance(1, 4)) {
         node.thread.after(this.prng.between(1, MAX_THINK_MS), () => {
