@@ -37,6 +37,8 @@ import { someKey, someValue, someWrite } from '../../support/request-arbitraries
 import type { Target } from '../target.js';
 import { formatTarget, isError, isMalformed } from './formats.js';
 
+/** The reader of a journal throws nothing: it says how much is whole. */
+const TORN = new Error('torn');
 const HASH = new SipKeyHash(SEED);
 
 const upload = fc.nat();
@@ -243,8 +245,10 @@ export const STORE_TARGETS: readonly Target[] = [
     name: 'file of a journal',
     group: 'store',
     specimens: fc.constant(finishFrame(new ByteWriter().skip(FRAME_HEAD_BYTES).raw(someRecords()), 1, 0)),
-    read: (file) => void journalFramesIn(1, Uint8Array.from(file)),
-    isRefusal: isMalformed,
+    read: (file) => {
+      if (journalFramesIn(1, Uint8Array.from(file)).wholeBytes < file.length) throw TORN;
+    },
+    isRefusal: (error) => error === TORN,
   },
   formatTarget({
     name: 'position of a scan',

@@ -80,9 +80,13 @@ export class PowerCuts {
       this.cutSoon(context, 0, 2);
       return true;
     };
+    const fill = (context: MishapContext, victim: SimNode): boolean => {
+      this.fillSoon(context, victim);
+      return true;
+    };
     return [
       { fault: POWER_CUT, counted: 'when it happens', strike: cut },
-      { fault: DISK_FULL, counted: 'here', strike: (context, victim) => this.fill(context, victim) },
+      { fault: DISK_FULL, counted: 'when it happens', strike: fill },
     ];
   }
 
@@ -230,17 +234,21 @@ export class PowerCuts {
     for (const node of victims) world.time.after(prng.between(0, withinMs), () => node.start());
   }
 
-  /** Under `always` it leaves its groups meanwhile. */
-  private fill(context: MishapContext, victim: SimNode): boolean {
+  /** As soon as its groups can do without it: under `always` it leaves them meanwhile. */
+  private fillSoon(context: MishapContext, victim: SimNode): void {
     const { oracle, world } = this.parts;
-    const disk = this.parts.plane(victim.host)?.disk;
-    if (disk === undefined || !oracle.lacksNobody || !oracle.mayDisturb([victim])) return false;
+    if (world.time.nowMs >= world.parameters.safetyMs) return;
+    const disk = victim.life && this.parts.plane(victim.host)?.disk;
+    if (disk === undefined || !oracle.lacksNobody || !oracle.mayDisturb([victim])) {
+      world.time.after(TRY_AGAIN_MS, () => this.fillSoon(context, victim));
+      return;
+    }
+    world.faults.add(DISK_FULL);
     const over = oracle.disturb([victim]);
     disk.isFull = true;
     world.time.after(context.prng.between(1, 1_500), () => {
       disk.isFull = false;
       over();
     });
-    return true;
   }
 }

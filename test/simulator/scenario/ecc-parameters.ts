@@ -225,7 +225,8 @@ function drawPowerCut(draw: Draw, nodes: number, calmMs: number, safetyMs: numbe
   const prng = draw.stream('power cut');
   const faults: readonly FaultKind[] = prng.chance(1, 4) ? [POWER_CUT, DISK_FULL] : [POWER_CUT];
   return faults.map((fault) => {
-    const atMs = prng.between(calmMs + 800, safetyMs - 1_000);
+    // A disk fills early: after a power cut it takes long until its groups can do without it.
+    const atMs = fault === DISK_FULL ? prng.between(500, 1_000) : prng.between(calmMs + 800, safetyMs - 1_000);
     return { atMs, fault, victim: prng.below(nodes), seed: prng.uint32() };
   });
 }
