@@ -65,6 +65,18 @@ const gone = async (redis: Redis): Promise<void> => {
   while ((await redis.dbsize()) > 10_000) await new Promise((resolve) => setTimeout(resolve, 50));
 };
 
+const ELEMENTS = Math.min(KEYS, 500_000);
+const [KEY, OTHER] = ['{c}', '{c}other'];
+const numbers = (from: number): number[] => Array.from({ length: 500 }, (_, i) => from + i);
+const memberOf = (number: number): string => `member:${number}`;
+
+/** @param adds the command for 500 elements from a number on */
+function collection(adds: (at: number) => [string, ...string[]]): (redis: Redis) => Promise<void> {
+  return async (redis) => {
+    for (let at = 0; at < ELEMENTS; at += 500) await redis.call(...adds(at));
+  };
+}
+
 /** What there is when a trial begins. */
 const CONTENTS = {
   nothing: () => Promise.resolve(),
@@ -79,6 +91,11 @@ const CONTENTS = {
     each(Math.min(KEYS, 500_000), 500, (at) =>
       redis.hset('hash', Object.fromEntries(Array.from({ length: 500 }, (_, i) => [`f${at + i}`, VALUE]))),
     ),
+  'a set': collection((at) => ['SADD', KEY, ...numbers(at).map(memberOf)]),
+  'a sorted set': collection((at) => ['ZADD', KEY, ...numbers(at).flatMap((n) => [`${n}`, memberOf(n)])]),
+  'a list': collection((at) => ['RPUSH', KEY, ...numbers(at).map(memberOf)]),
+  'a stream': (redis: Redis): Promise<unknown> =>
+    each(ELEMENTS, 1, (n) => redis.call('XADD', KEY, `1-${n + 1}`, 'member', memberOf(n))),
   'a large value': (redis: Redis): Promise<unknown> => redis.set('large', Buffer.alloc(60 * MIB, 7)),
 };
 
@@ -90,6 +107,13 @@ interface Trial {
   readonly ends?: true;
 }
 
+function commandsOn(on: Trial['on'], commands: readonly string[]): Trial[] {
+  return commands.map((command) => {
+    const [name = '', ...args] = command.split(' ');
+    return { name: `${name} of ${on}`, on, act: (redis) => redis.callBuffer(name, args) };
+  });
+}
+
 const TRIALS: readonly Trial[] = [
   { name: 'nothing', on: 'keys', act: () => new Promise((resolve) => setTimeout(resolve, 10_000)) },
   { name: 'KEYS *', on: 'keys', act: (redis) => redis.keys('*') },
@@ -98,6 +122,12 @@ const TRIALS: readonly Trial[] = [
   { name: 'DUMP of a hash', on: 'a hash', act: (redis) => redis.dumpBuffer('hash') },
   { name: 'HGETALL', on: 'a hash', act: (redis) => redis.hgetallBuffer('hash') },
   { name: 'DEL of a hash', on: 'a hash', act: (redis) => redis.del('hash'), ends: true },
+  ...commandsOn('a set', [`SMEMBERS ${KEY}`, `SUNIONSTORE ${OTHER} ${KEY}`, `SRANDMEMBER ${KEY} 100000`]),
+  ...commandsOn('a sorted set', [`ZRANGE ${KEY} 0 -1`, `DUMP ${KEY}`, `ZUNIONSTORE ${OTHER} 1 ${KEY}`]),
+  ...commandsOn('a sorted set', [`ZREMRANGEBYSCORE ${KEY} 5 +inf`]),
+  ...commandsOn('a list', [`LRANGE ${KEY} 0 -1`, `LPOS ${KEY} none`, `SORT ${KEY} ALPHA`, `LREM ${KEY} 0 none`]),
+  ...commandsOn('a list', [`COPY ${KEY} ${OTHER}`, `LTRIM ${KEY} 0 9`]),
+  ...commandsOn('a stream', [`XRANGE ${KEY} - +`, `XTRIM ${KEY} MAXLEN 10`]),
   { name: 'SET of 60 MiB', on: 'nothing', act: CONTENTS['a large value'], ends: true },
   { name: 'DUMP of 60 MiB', on: 'a large value', act: (redis) => redis.dumpBuffer('large') },
   { name: 'GET of 60 MiB', on: 'a large value', act: (redis) => redis.getBuffer('large') },
