@@ -85,10 +85,21 @@ export class DraftStore {
 
   /** All that has been done. Stored collections change under the keys that they had, where it can be told beforehand what that needs and costs. */
   changes(): readonly KeyRequest[] {
+    const turns = this.changesInTurns(Infinity);
+    for (;;) {
+      const { value } = turns.next();
+      if (value !== undefined) return value;
+    }
+  }
+
+  /** The same, with a pause after so many keys each time. */
+  *changesInTurns(keysATurn: number): Generator<undefined, readonly KeyRequest[]> {
     const edits: KeyRequest[] = [];
     const last: KeyRequest[] = [];
     const deletes: KeyRequest[] = [];
+    let count = 0;
     for (const key of this.keys.values()) {
+      if (++count % keysATurn === 0) yield;
       if (!key.isWritten) continue;
       const { fields, seen } = key;
       if (fields?.stored !== undefined) {

@@ -143,6 +143,8 @@ export type WriteRequest =
       readonly script?: Script;
       /** In the log of raft mode: nothing is done unless it is the first write of the entry with this index. Of long scripts only. */
       readonly atIndex?: number;
+      /** With `atIndex`: keys that go if it is carried out, behind `requests` (last-deletes.ts). */
+      readonly lastDeletes?: Uint8Array;
       /** What the script has done whose writes these are. Where it is decided only: not in logs, nor between nodes. */
       readonly events?: readonly KeyEvent[];
     }
@@ -416,8 +418,8 @@ export function requestBytes(request: KvRequest): number {
       return request.key.length + changeBytes(request.change);
     case 'transaction': {
       const seen = request.unchanged.reduce((sum, { key }) => sum + key.length + PART_BYTES, 0);
-      const script = request.script?.program.length ?? 0;
-      return request.requests.reduce((sum, part) => sum + requestBytes(part) + PART_BYTES, seen + script);
+      const whole = (request.script?.program ?? request.lastDeletes)?.length ?? 0;
+      return request.requests.reduce((sum, part) => sum + requestBytes(part) + PART_BYTES, seen + whole);
     }
     case 'scan':
       return request.prefix.length + request.cursor.length;

@@ -1,6 +1,6 @@
 /**
  * The main thread's side of a node: takes the control side's events in order to the router and the store, cuts snapshots and
- * restores them. While a snapshot is being restored, later events wait.
+ * restores them. While a snapshot is being restored, later events wait. So they do while an entry takes several turns, but for those about reads.
  */
 import { InvariantViolation } from '../../base/assert.js';
 import type { Logger } from '../../base/log.js';
@@ -39,7 +39,7 @@ export class DataSide {
 
   onEvents(events: readonly ControlEvent[]): void {
     this.waiting.push(...events);
-    if (!this.restoring) this.work();
+    if (!this.restoring && !this.parts.router.isWithinEntry) this.work();
   }
 
   stop(): void {
@@ -47,8 +47,11 @@ export class DataSide {
   }
 
   private work(): void {
+    const { router } = this.parts;
     try {
+      if (router.isWithinEntry && !this.stopped) this.goOnWithEntry();
       while (!this.restoring && !this.stopped) {
+        if (router.isWithinEntry) return router.nextTurn(() => this.work());
         const event = this.waiting.shift();
         if (event === undefined) return;
         this.onEvent(event);
@@ -56,6 +59,15 @@ export class DataSide {
     } catch (error) {
       this.fail(error);
     }
+  }
+
+  /** What the leader says of reads holds whenever it is heard. */
+  private goOnWithEntry(): void {
+    for (const event of this.waiting.splice(0)) {
+      if (event.type === 'read-ready' || event.type === 'read-refused') this.onEvent(event);
+      else this.waiting.push(event);
+    }
+    this.parts.router.goOn();
   }
 
   private onEvent(event: ControlEvent): void {

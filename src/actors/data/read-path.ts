@@ -51,6 +51,7 @@ export class ReadPath {
     return ticket;
   }
 
+  /** @param appliedIndex below all others while the store is between two indexes */
   onReady(ticket: number, index: number, appliedIndex: number): void {
     const question = this.questions.get(ticket);
     if (question === undefined) return;
@@ -71,6 +72,19 @@ export class ReadPath {
     while (this.waiting[0] !== undefined && this.waiting[0].index <= appliedIndex) {
       for (const read of this.waiting.shift()?.reads ?? []) this.answer(read);
     }
+  }
+
+  /** The entry at `index` is being applied: answers those that need no later one, and nothing that is left of it. */
+  onBegun(index: number, isSettled: (key: Uint8Array) => boolean): void {
+    this.waiting = this.waiting.flatMap((each) => {
+      if (each.index > index) return each;
+      const reads: PendingRead[] = [];
+      for (const read of each.reads) {
+        if ('key' in read.request && isSettled(read.request.key)) this.answer(read);
+        else reads.push(read);
+      }
+      return reads.length === 0 ? [] : { index: each.index, reads };
+    });
   }
 
   /** The reads of questions asked before `beforeMs` that are still open. */

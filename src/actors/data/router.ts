@@ -102,6 +102,8 @@ export class Router extends RequestRouter<RouterParts> {
   private leaderTerm = 0;
   /** In which this process has proposed entries that may still be applied: it tells what they do to keys (I25). */
   private readonly ownTerms = new Set<number>();
+  /** Committed; the first of them has been begun. */
+  private unapplied: readonly Entry[] = [];
   private reportedApplied = 0;
   /** While a report of what has been applied is to leave by itself. */
   private cancelReport: (() => void) | undefined;
@@ -141,6 +143,11 @@ export class Router extends RequestRouter<RouterParts> {
 
   get appliedIndex(): number {
     return this.parts.stateMachine.appliedIndex;
+  }
+
+  /** An entry takes several turns: `goOn` has to be called until that is over, and no event but those about reads may come meanwhile. */
+  get isWithinEntry(): boolean {
+    return this.unapplied.length > 0;
   }
 
   get storeStats(): StoreStats {
@@ -207,7 +214,7 @@ export class Router extends RequestRouter<RouterParts> {
         }
         return;
       case 'read-ready':
-        this.reads.onReady(event.ticket, event.index, this.parts.stateMachine.appliedIndex);
+        this.reads.onReady(event.ticket, event.index, this.isWithinEntry ? -1 : this.appliedIndex);
         return;
       case 'read-refused':
         for (const read of this.reads.onRefused(event.ticket)) this.park(read);
@@ -228,9 +235,23 @@ export class Router extends RequestRouter<RouterParts> {
     this.flushLater();
   }
 
+  /** For whoever calls `goOn`: requests and answers have their turn in between. */
+  nextTurn(task: () => void): void {
+    this.parts.scheduler.nextTurn(task);
+  }
+
+  goOn(): void {
+    this.apply(this.unapplied);
+  }
+
   private apply(entries: readonly Entry[]): void {
     const { stateMachine } = this.parts;
-    for (const entry of entries) {
+    this.unapplied = [];
+    for (const [place, entry] of entries.entries()) {
+      if (stateMachine.work(entry)) {
+        this.unapplied = entries.slice(place);
+        return this.reads.onBegun(entry.index, (key) => stateMachine.isSettled(key));
+      }
       const replies = stateMachine.apply(entry);
       this.writes.onApplied(entry.index, entry.term, replies);
       this.parts.news?.onApplied(this.ownTerms.has(entry.term));
@@ -339,6 +360,7 @@ export class Router extends RequestRouter<RouterParts> {
 
   private takeProposals(): Proposal[] {
     const { scripts, writes } = this;
+    if (writes.isHeldUp || this.isWithinEntry) return [];
     if (scripts?.isOvertaken === true && (writes.isUnderWay || this.upkeep !== undefined)) return [];
     scripts?.run();
     return writes.takeProposals(() => this.batchHeader());
@@ -385,8 +407,8 @@ export class Router extends RequestRouter<RouterParts> {
       // Refused by a leader that is still there, as it does for a moment before it hands over: no view will tell of that.
       if (this.leads() || this.leaderAddress() !== undefined) this.unpark();
       this.maybeProposeUpkeep();
-      // What the log did not take is proposed again, what was given up is dropped.
-      if (this.writes.hasUploads) this.flushLater();
+      // What the log did not take is proposed again, what was given up is dropped, and what was held up in vain goes on.
+      if (this.writes.hasUploads || this.writes.hasQueue) this.flushLater();
     });
   }
 
@@ -394,7 +416,7 @@ export class Router extends RequestRouter<RouterParts> {
   private maybeProposeUpkeep(): void {
     const repacking = this.parts.compression?.repacking;
     if (!this.leads()) return repacking?.onFollowing();
-    if (this.upkeep !== undefined || this.untaken >= MAX_UNTAKEN) return;
+    if (this.upkeep !== undefined || this.untaken >= MAX_UNTAKEN || this.writes.isHeldUp || this.isWithinEntry) return;
     const { store } = this.parts.stateMachine;
     const isDue = store.upkeepDueMs <= this.leaderTimeMs() || !sameRules(store.memoryRules, this.memoryRules);
     const repacked = repacking?.next();

@@ -9,6 +9,7 @@ import { toLatin1 } from '../../base/bytes.js';
 import type { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import type { ReadKey } from '../../store/draft-store.js';
+import { withLastDeletes } from '../../store/last-deletes.js';
 import { type Caller, type KeyEvent, type KvReply, type KvRequest, requestBytes } from '../../store/requests.js';
 import { isLongScript, type ScriptedTransaction, type ScriptEngine } from '../../store/scripts.js';
 import type { LongScripts } from './long-scripts.js';
@@ -92,7 +93,7 @@ export class ScriptPath {
       type: 'transaction',
       key: request.key,
       unchanged,
-      requests,
+      ...withLastDeletes(requests),
       events,
       atIndex: this.parts.nextIndex(),
     } as const;

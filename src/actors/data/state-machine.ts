@@ -1,6 +1,8 @@
 /**
  * Applies committed entries to the store, in order, each once. What an entry means is decided here and in the store, from
  * the entry alone, so that all nodes come to the same state.
+ *
+ * The many deletes of a long script may take several turns (`work`). Nothing else changes the store meanwhile, so it comes to the same.
  */
 import { assert } from '../../base/assert.js';
 import { ENTRY_KIND } from '../../base/entry-kind.js';
@@ -8,9 +10,21 @@ import { applyDictionaryCommand, NO_DICTIONARIES, type Dictionaries } from '../.
 import { decodeDictionaryCommand } from '../../cluster/dictionary-codec.js';
 import { decodeMemberCommand } from '../../cluster/member-codec.js';
 import type { Entry } from '../../raft/types.js';
+import { LastDeletes } from '../../store/last-deletes.js';
 import { decodeWriteBatch } from '../../store/write-batch.js';
 import type { WriteReply } from '../../store/requests.js';
 import type { KvStore } from '../../store/store.js';
+
+type Replies = readonly (WriteReply | undefined)[];
+
+/** An entry of which all is done but some deletes. */
+interface Begun {
+  readonly replies: Replies;
+  readonly deletes?: LastDeletes | undefined;
+}
+
+/** A few milliseconds. */
+const DELETES_A_TURN = 1_024;
 
 export class StateMachine {
   readonly store: KvStore;
@@ -19,6 +33,8 @@ export class StateMachine {
   private appliedEntryTerm = 0;
   /** As they are at this place in the log. */
   private dictionaries = NO_DICTIONARIES;
+  /** The entry behind `applied`, between `work` and `apply`. */
+  private begun: Begun | undefined;
 
   constructor(store: KvStore) {
     this.store = store;
@@ -32,11 +48,21 @@ export class StateMachine {
     return this.appliedEntryTerm;
   }
 
+  /** Whether the store has the key as it will when the entry is applied that has been begun. */
+  isSettled(key: Uint8Array): boolean {
+    return this.begun?.deletes?.mayHave(key) !== true;
+  }
+
+  /** Does as much of the next entry as fits a turn. False: nothing is left for `apply` but to say so. Throws as that does. */
+  work(entry: Entry): boolean {
+    return this.begin(entry).deletes?.carryOut(this.store, DELETES_A_TURN) === true;
+  }
+
   /** The replies of the entry's writes, undefined for pieces of a large value. Throws MalformedBytes for a committed entry that cannot be read. */
-  apply(entry: Entry): readonly (WriteReply | undefined)[] {
-    assert(entry.index === this.applied + 1, 'entries are applied in order, without gaps');
-    if (entry.term !== this.appliedEntryTerm) this.store.dropUploads();
-    const replies = this.decide(entry);
+  apply(entry: Entry): Replies {
+    const { replies, deletes } = this.begin(entry);
+    deletes?.carryOut(this.store, Infinity);
+    this.begun = undefined;
     this.applied = entry.index;
     this.appliedEntryTerm = entry.term;
     return replies;
@@ -45,36 +71,56 @@ export class StateMachine {
   /** The store has been replaced by the state of a snapshot. */
   onRestored(index: number, term: number, dictionaries: Dictionaries): void {
     assert(index >= this.applied, 'a snapshot never takes the state back');
+    assert(this.begun === undefined, 'a snapshot comes between two entries');
     this.takeDictionaries(dictionaries);
     this.applied = index;
     this.appliedEntryTerm = term;
   }
 
-  private decide(entry: Entry): readonly (WriteReply | undefined)[] {
-    if (entry.type !== 'normal') return [];
-    switch (entry.data[0]) {
-      case ENTRY_KIND.writes: {
-        const { timeMs, memoryRules, readMarks, writes } = decodeWriteBatch(entry.data);
-        if (memoryRules !== undefined) this.store.setMemoryRules(memoryRules);
-        this.store.applyReadMarks(readMarks);
-        this.store.advanceTime(timeMs);
-        return writes.map((write, place) => {
-          const atIndex = write.type === 'transaction' ? write.atIndex : undefined;
-          const isOvertaken = atIndex !== undefined && (atIndex !== entry.index || place > 0);
-          return isOvertaken ? { type: 'transaction', replies: null } : this.store.apply(write);
-        });
-      }
+  private begin(entry: Entry): Begun {
+    assert(entry.index === this.applied + 1, 'entries are applied in order, without gaps');
+    if (this.begun !== undefined) return this.begun;
+    if (entry.term !== this.appliedEntryTerm) this.store.dropUploads();
+    return (this.begun = this.decide(entry));
+  }
+
+  private decide(entry: Entry): Begun {
+    switch (entry.type === 'normal' ? entry.data[0] : undefined) {
+      case ENTRY_KIND.writes:
+        return this.decideWrites(entry);
       case ENTRY_KIND.members: {
         const command = decodeMemberCommand(entry.data);
         if (command.type === 'found') this.store.onFounded(command.clusterId);
-        return [];
+        return { replies: [] };
       }
       case ENTRY_KIND.dictionaries:
         this.takeDictionaries(applyDictionaryCommand(this.dictionaries, decodeDictionaryCommand(entry.data)));
-        return [];
+        return { replies: [] };
       default:
-        return [];
+        return { replies: [] };
     }
+  }
+
+  private decideWrites({ index, data }: Entry): Begun {
+    const { store } = this;
+    const { timeMs, memoryRules, readMarks, writes } = decodeWriteBatch(data);
+    if (memoryRules !== undefined) store.setMemoryRules(memoryRules);
+    store.applyReadMarks(readMarks);
+    store.advanceTime(timeMs);
+    let deletes: LastDeletes | undefined;
+    const replies = writes.map((write, place): WriteReply | undefined => {
+      if (write.type !== 'transaction' || write.atIndex === undefined) return store.apply(write);
+      if (write.atIndex !== index || place > 0) return { type: 'transaction', replies: null };
+      assert(
+        write.lastDeletes === undefined || writes.length === 1,
+        'nothing of an entry comes behind its last deletes',
+      );
+      const reply = store.apply(write);
+      const isDone = reply.type === 'transaction' && reply.replies !== null;
+      if (isDone && write.lastDeletes !== undefined) deletes = new LastDeletes(write.lastDeletes);
+      return reply;
+    });
+    return { replies, deletes };
   }
 
   private takeDictionaries(dictionaries: Dictionaries): void {

@@ -50,6 +50,8 @@ export class WritePath {
    */
   private readonly awaited = new Map<number, AwaitedEntry[]>();
   private nextTicket = 1;
+  /** What was proposed last has `lastDeletes`. */
+  private isLastLong = false;
   /** Of this node's leadership. */
   private noted = new NotedMisses(0);
 
@@ -78,6 +80,11 @@ export class WritePath {
     return !this.uploads.isEmpty;
   }
 
+  /** Whether writes wait to be proposed. */
+  get hasQueue(): boolean {
+    return this.queue.length > 0;
+  }
+
   add(write: PendingWrite): void {
     if (!this.uploads.maybeAdd(write)) this.queue.push(write);
   }
@@ -91,6 +98,11 @@ export class WritePath {
   get isUnderWay(): boolean {
     if (this.proposed.size > 0) return true;
     return [...this.awaited.values()].some((entries) => entries.some(({ term }) => term === this.noted.era));
+  }
+
+  /** Nothing is proposed behind the deletes of a long script until they are applied: reads would have to wait for it, and so for them. */
+  get isHeldUp(): boolean {
+    return (this.isLastLong &&= this.isUnderWay);
   }
 
   /** Takes back everything that has not been handed out as a proposal. */
@@ -115,12 +127,19 @@ export class WritePath {
       batch = [];
       batchBytes = 0;
     };
-    for (const write of this.queue.splice(0)) {
+    const queue = this.queue.splice(0);
+    for (const [place, write] of queue.entries()) {
       if (write.settled) continue;
-      const bytes = requestBytes(write.request) + WRITE_OVERHEAD_BYTES;
-      if (batchBytes + bytes > LIMITS.maxAppendBytes) cut();
+      const { request } = write;
+      const bytes = requestBytes(request) + WRITE_OVERHEAD_BYTES;
+      this.isLastLong = request.type === 'transaction' && request.lastDeletes !== undefined;
+      if (this.isLastLong || batchBytes + bytes > LIMITS.maxAppendBytes) cut();
       batch.push(write);
       batchBytes += bytes;
+      if (!this.isLastLong) continue;
+      cut();
+      this.queue = queue.slice(place + 1);
+      return proposals;
     }
     cut();
     for (let step = this.uploads.next(); step !== undefined; step = this.uploads.next()) {

@@ -1,7 +1,7 @@
 /** Several requests for keys of one slot at once. What they write and answer is bounded as a whole, and known before anything is done. */
 import { assert } from '../../base/assert.js';
 import { type ByteReader, MalformedBytes } from '../../base/byte-reader.js';
-import { toLatin1 } from '../../base/bytes.js';
+import { EMPTY_BYTES, toLatin1 } from '../../base/bytes.js';
 import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import { RECORD_VALUE, recordBytes } from '../record.js';
@@ -74,10 +74,10 @@ export const transaction = {
     const replies = cap.knowsCollections ? room.asPromised(() => carryOutAll(keys, all)) : carryOutAll(keys, all);
     return { type: 'transaction', replies };
   },
-  encode(writer, { unchanged, requests, script, atIndex }) {
+  encode(writer, { unchanged, requests, script, atIndex, lastDeletes = EMPTY_BYTES }) {
     assert(script === undefined, 'what a script has done is logged');
     if (atIndex === undefined) writer.uint8(KIND);
-    else writer.uint8(KIND_AT_INDEX).varint(atIndex);
+    else writer.uint8(KIND_AT_INDEX).varint(atIndex).lengthAndBytes(lastDeletes);
     writer.varint(unchanged.length);
     for (const { key, version, expiresAtMs } of unchanged)
       writer
@@ -89,6 +89,7 @@ export const transaction = {
   },
   decode(reader, kind) {
     const atIndex = kind === KIND_AT_INDEX ? reader.varint() : undefined;
+    const lastDeletes = kind === KIND_AT_INDEX ? reader.lengthAndBytes() : EMPTY_BYTES;
     const unchanged: SeenKey[] = [];
     for (let left = reader.varint(); left > 0; left--) {
       const key = reader.lengthAndBytes();
@@ -101,7 +102,7 @@ export const transaction = {
     const key = (requests[0] ?? unchanged[0])?.key;
     if (key === undefined) throw new MalformedBytes('a transaction names a key');
     const decoded = { type: 'transaction', key, unchanged, requests } as const;
-    return atIndex === undefined ? decoded : { ...decoded, atIndex };
+    return atIndex === undefined ? decoded : { ...decoded, atIndex, ...(lastDeletes.length > 0 && { lastDeletes }) };
   },
 } satisfies WriteCommand<RequestOf<'transaction'>>;
 

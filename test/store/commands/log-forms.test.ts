@@ -71,7 +71,19 @@ test.each<[string, WriteRequest, string]>([
   [
     'what a long script has done',
     { type: 'transaction', key, unchanged: [], requests: [{ type: 'inspect', key }], atIndex: 7 },
-    '15070001100161',
+    '1507000001100161',
+  ],
+  [
+    'what a long script has done, with keys that it deletes',
+    {
+      type: 'transaction',
+      key,
+      unchanged: [],
+      requests: [{ type: 'inspect', key }],
+      atIndex: 7,
+      lastDeletes: Uint8Array.of(1, 0x62),
+    },
+    '15070201620001100161',
   ],
   ['removal of fields', { type: 'change-hash', key, change: { type: 'remove', names: [key] } }, '13016103010161'],
   [

@@ -50,6 +50,7 @@ const ITEM_STEPS = 5_000;
 const ITEM_BYTES = 2_048;
 /** A few milliseconds. */
 const STEPS_A_TURN = 100_000;
+const KEYS_A_TURN = 4_096;
 
 interface Compiled {
   readonly run: LuaFunction;
@@ -148,20 +149,20 @@ export class ScriptRunner implements ScriptEngine {
     own.begin(read, nowMs, isHere, true);
     own.events = watch?.wantsEvents === true ? [] : undefined;
     draft.keepLittle();
-    const turns = own.inTurns(script, requests);
+    let effects: ReturnType<LongScript['effects']> = { unchanged: [], requests: [] };
+    const turns = (function* (): Generator<undefined, ScriptAnswer> {
+      const answer = yield* own.inTurns(script, requests);
+      if (answer.isStopped) return answer;
+      effects = { requests: yield* draft.changesInTurns(KEYS_A_TURN), unchanged: draft.dependedOn };
+      return fitsAnEntry(effects) ? answer : stopped('the script changes too many keys');
+    })();
     const hear = (key: Uint8Array | undefined): void =>
       void (long.isOvertaken ||= key === undefined || draft.hasSeen(key));
-    let effects: ReturnType<LongScript['effects']> | undefined;
     const long = {
       isOvertaken: false,
-      effects: () => (effects ??= { unchanged: draft.dependedOn, requests: draft.changes() }),
+      effects: () => effects,
       end: () => unwatch?.(),
-      step(): ScriptAnswer | undefined {
-        if (watch === undefined) return stopped('this node runs no long scripts');
-        const answer = turns.next().value;
-        if (answer === undefined || answer.isStopped) return answer;
-        return fitsAnEntry(long.effects()) ? answer : stopped('the script changes too many keys');
-      },
+      step: () => (watch === undefined ? stopped('this node runs no long scripts') : turns.next().value),
     };
     const unwatch = watch?.watchAll({ takers: 0, onChanged: (key) => void hear(key) });
     return long;
