@@ -42,12 +42,20 @@ export function toHex(bytes: Uint8Array): string {
 
 /** Characters handed to one String.fromCharCode call; far below the engines' limit on arguments. */
 const CHUNK = 4096;
+/** One for each length that keys and names usually have: the engine hands on a plain array in half the time of a typed one. */
+const CODES = Array.from({ length: 65 }, (_, length) => new Array<number>(length).fill(0));
 
 /**
  * Bytes as a string with one character a byte and back: the cheapest way to use a byte string as a Map key. Not for
  * people: the string is not the text that the bytes encode.
  */
 export function toLatin1(bytes: Uint8Array): string {
+  if (bytes.length === 1) return String.fromCharCode(bytes[0] ?? 0);
+  const codes = CODES[bytes.length];
+  if (codes !== undefined) {
+    for (let i = 0; i < codes.length; i++) codes[i] = bytes[i] ?? 0;
+    return String.fromCharCode.apply(undefined, codes);
+  }
   // Not spread: that goes through an iterator, and takes several times as long.
   if (bytes.length <= CHUNK) return Reflect.apply(String.fromCharCode, undefined, bytes) as string;
   let text = '';

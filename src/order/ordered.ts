@@ -87,7 +87,7 @@ export class Ordered<Question, Answer> {
     for (let level = this.height; level > 0; level--) {
       const index = page.childFor(key);
       place += page.countBefore(index);
-      page = yield* this.child(page, index, level - 1);
+      page = this.pages.get(page.numberAt(index)) ?? (yield* this.child(page, index, level - 1));
     }
     return place + page.placeOf(key);
   }
@@ -147,10 +147,12 @@ export class Ordered<Question, Answer> {
   /** @param level of the child */
   private *child(parent: Page, index: number, level: number): Generator<Question, Page, Answer> {
     const number = parent.numberAt(index);
-    let page = this.pages.get(number);
-    if (page !== undefined) return page;
-    const bytes = yield* this.store.get(PAGE + number);
+    return this.pages.get(number) ?? this.takeChild(parent, index, level, yield* this.store.get(PAGE + number));
+  }
+
+  private takeChild(parent: Page, index: number, level: number, bytes: Uint8Array | undefined): Page {
     if (bytes === undefined) throw pageMissing();
+    let page: Page;
     if (level === 0) page = new Page(bytes);
     else {
       const reader = new ByteReader(bytes);
@@ -159,7 +161,7 @@ export class Ordered<Question, Answer> {
       page.implied = implied;
       page.addToCount(implied, parent.countAt(index) - page.countBefore(page.length));
     }
-    this.pages.set(number, page);
+    this.pages.set(parent.numberAt(index), page);
     return page;
   }
 
@@ -168,14 +170,17 @@ export class Ordered<Question, Answer> {
    * @param unwanted so many from there on: a page that has no others is not read, and an empty one stands for it
    */
   private *descend(place: number, path: Turn[], unwanted = 0): Generator<Question, Turn, Answer> {
-    let [page, number, at, count] = [this.root, 0, place, this.count];
+    let { root: page, count } = this;
+    let number = 0;
+    let at = place;
     for (let level = this.height; level > 0; level--) {
       let index = 0;
       if (2 * at < count)
         for (; index < page.length - 1 && at >= page.countAt(index); index++) at -= page.countAt(index);
       else for (index = page.length, at -= count; index > 0 && at < 0;) at += page.countAt(--index);
       path.push({ page, number, index });
-      [number, count] = [page.numberAt(index), page.countAt(index)];
+      number = page.numberAt(index);
+      count = page.countAt(index);
       if (level === 1 && at === 0 && count > 0 && count <= unwanted)
         return { page: new Page(EMPTY_BYTES), number, index: 0 };
       page = this.pages.get(number) ?? (yield* this.child(page, index, level - 1));
@@ -186,9 +191,11 @@ export class Ordered<Question, Answer> {
 
   private addToCounts(path: readonly Turn[], more: number): void {
     this.count += more;
-    for (const [depth, { page, number, index }] of path.entries()) {
+    let level = this.height;
+    for (const { page, number, index } of path) {
       page.addToCount(index, more);
-      if (page.implied !== index) this.changed.set(number, this.height - depth);
+      if (page.implied !== index) this.changed.set(number, level);
+      level--;
       page.implied = index;
     }
   }

@@ -98,7 +98,7 @@ export class Page {
     const [from, to] = [this.startOf(index), this.startOf(index + count)];
     const growth = (item === undefined ? 0 : numberBytes(item.length) + item.length) - (to - from);
     const bytes = SLAB.take(content.length + growth);
-    if (from > 0) bytes.set(content.subarray(0, from));
+    if (from > 0) bytes.set(from === content.length ? content : content.subarray(0, from));
     if (item !== undefined) bytes.set(item, writeNumber(bytes, from, item.length));
     if (to < content.length) bytes.set(content.subarray(to), to + growth);
     for (let i = index + count; i < starts.length; i++) starts[i] = (starts[i] ?? 0) + growth;

@@ -29,6 +29,8 @@ type ValueWrite = keyof typeof VALUE_WRITES;
 
 export class DraftStore {
   private keys = new Map<string, DraftedKey>();
+  /** That was asked for last: a command asks for its key several times, with the same bytes. */
+  private last: { readonly key: Uint8Array; readonly drafted: DraftedKey } | undefined;
   /** Of stored collections, in their order. */
   private renames: KeyRequest[] = [];
   private read: ReadKey = () => ({ type: 'get', value: null, version: 0 });
@@ -43,6 +45,7 @@ export class DraftStore {
   /** Begins anew. @param nowMs the time for all that follows. @param knowsCollections as the store's `MemoryRules` say */
   begin(read: ReadKey, nowMs: number, knowsCollections = false): void {
     this.keys = new Map();
+    this.last = undefined;
     this.renames = [];
     this.foundKeys = 0;
     this.read = read;
@@ -142,6 +145,7 @@ export class DraftStore {
   }
 
   private keyOf(key: Uint8Array): DraftedKey {
+    if (this.last?.key === key) return this.last.drafted;
     const name = toLatin1(key);
     let drafted = this.keys.get(name);
     if (drafted === undefined) {
@@ -150,6 +154,7 @@ export class DraftStore {
       this.keys.set(name, drafted);
       if (drafted.content !== undefined) this.foundKeys++;
     }
+    this.last = { key, drafted };
     return drafted;
   }
 
@@ -200,7 +205,7 @@ export class DraftStore {
     const of = change.of ?? 'hash';
     if (key.content !== undefined && key.fields?.of !== of) return wrongType(key.fields?.of);
     const fields = key.fields ?? new DraftedFields(of);
-    fields.readAhead(namesOf(change));
+    if (fields.stored !== undefined) fields.readAhead(namesOf(change));
     const result = applyChange(fields, change);
     if (fields.fieldCount === 0) key.delete();
     else if (key.content === undefined) key.put(key.seen.key, fields, Infinity);

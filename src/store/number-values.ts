@@ -1,4 +1,5 @@
 /** Values that are numbers: decimal fractions, and 64-bit integers behind them. */
+import { fromLatin1, toLatin1 } from '../base/bytes.js';
 
 /** Sums of decimal fractions as people write them, exact to 17 places: 1 - 1.1 is -0.1, not -0.10000000000000009. */
 const PLACES = 17;
@@ -47,14 +48,14 @@ const CANONICAL = /^(0|-?[1-9][0-9]*)$/;
  */
 export function decodeInteger(value: Uint8Array): bigint | undefined {
   if (value.length === 0 || value.length > LONGEST) return undefined;
-  const text = String.fromCharCode(...value);
+  const text = toLatin1(value);
   if (!CANONICAL.test(text)) return undefined;
   const integer = BigInt(text);
   return isInt64(integer) ? integer : undefined;
 }
 
 export function encodeInteger(integer: bigint): Uint8Array {
-  return new TextEncoder().encode(integer.toString());
+  return fromLatin1(integer.toString());
 }
 
 export function isInt64(integer: bigint): boolean {

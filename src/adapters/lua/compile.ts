@@ -4,7 +4,7 @@ import { Expressions, type Evaluate } from './expressions.js';
 import type { Machine } from './machine.js';
 import { parse } from './parser.js';
 import { BREAK, type Ended, leaveLoop, type Outcome, Paused } from './pause.js';
-import { Frame, Keeping, Scope } from './scope.js';
+import { type Cell, Frame, Keeping, type Place, Scope } from './scope.js';
 import { CompileError, type Block, type Expression, type FunctionBody, type Statement } from './syntax.js';
 import { isTruthy, NOTHING, toNumber, type LuaFunction, type Value, type Values } from './values.js';
 
@@ -55,9 +55,8 @@ class Compiler {
       return valuesOf(ended);
     };
     return (frame) => {
-      const kept = sources.map(({ in: list, at }) => {
-        return (list === 'kept' ? frame.kept[at] : frame.cells[at]) ?? { value: undefined };
-      });
+      const kept = new Array<Cell>(sources.length);
+      for (let i = 0; i < kept.length; i++) kept[i] = cellAt(frame, sources[i]);
       return function made(args) {
         machine.enter(levels, args.length, steps);
         const inner = new Frame(kept, hasRest ? args.slice(length) : NOTHING);
@@ -131,6 +130,15 @@ class Compiler {
         const assign = this.declare(node.name, node.line);
         const place = expressions.scope.find(node.name);
         const make = this.functionOf(node.made);
+        if (place?.in === 'cells') {
+          const { at } = place;
+          // Scripts of queues begin with dozens of these.
+          return (frame) => {
+            const cell: Cell = (frame.cells[at] = { value: undefined });
+            cell.value = make(frame);
+            return undefined;
+          };
+        }
         const setAgain = place === undefined ? assign : expressions.assign(place);
         return (frame) => {
           // There before it is made, so that it can call itself.
@@ -244,12 +252,13 @@ class Compiler {
   }
 
   private choice({ clauses, otherwise }: StatementOf<'if'>): Execute {
-    const each = clauses.map(
-      ({ condition, body }) => [this.expressions.one(condition), this.countedBlock(body)] as const,
-    );
+    const each = clauses.map(({ condition, body }) => ({
+      holds: this.expressions.one(condition),
+      run: this.countedBlock(body),
+    }));
     const last = otherwise && this.countedBlock(otherwise);
     return (frame) => {
-      for (const [condition, run] of each) if (isTruthy(condition(frame))) return run(frame);
+      for (const { holds, run } of each) if (isTruthy(holds(frame))) return run(frame);
       return last?.(frame);
     };
   }
@@ -324,6 +333,10 @@ class Compiler {
     scope.close();
     return { assigns, ...weighed };
   }
+}
+
+function cellAt(frame: Frame, place: Place | undefined): Cell {
+  return (place && (place.in === 'kept' ? frame.kept : frame.cells)[place.at]) ?? { value: undefined };
 }
 
 /** A statement that assigns what `values` come to. */

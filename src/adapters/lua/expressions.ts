@@ -77,7 +77,7 @@ export class Expressions {
     const rest = this.nested(() => (last.type === 'call' ? this.call(last) : (frame: Frame): Values => frame.rest));
     if (first.length === 0) return rest;
     return (frame) => {
-      const values = first.map((one) => one(frame));
+      const values = valuesOfEach(first, frame);
       for (const value of rest(frame)) values.push(value);
       return values;
     };
@@ -274,7 +274,8 @@ export class Expressions {
     const fast = typeof work === 'function' ? undefined : work.ofNumbers;
     const any = typeof work === 'function' ? work : work.ofAny;
     return (frame) => {
-      const [first, second] = [a(frame), b(frame)];
+      const first = a(frame);
+      const second = b(frame);
       if (fast !== undefined && typeof first === 'number' && typeof second === 'number') return fast(first, second);
       machine.line = line;
       return any(first, second);
@@ -319,5 +320,11 @@ function each(evaluate: readonly Evaluate[]): EvaluateAll {
   const [a, b, c] = evaluate;
   if (a !== undefined && b === undefined) return (frame) => [a(frame)];
   if (a !== undefined && b !== undefined && c === undefined) return (frame) => [a(frame), b(frame)];
-  return (frame) => evaluate.map((one) => one(frame));
+  return (frame) => valuesOfEach(evaluate, frame);
+}
+
+function valuesOfEach(evaluate: readonly Evaluate[], frame: Frame): Value[] {
+  const values = new Array<Value>(evaluate.length);
+  for (let i = 0; i < values.length; i++) values[i] = evaluate[i]?.(frame);
+  return values;
 }

@@ -22,8 +22,15 @@ export interface JsonSettings {
 
 export function usualSettings(): JsonSettings {
   return {
-    ...{ convertsSparse: false, sparseRatio: 2, sparseSafe: 10, encodeDepth: 1_000, decodeDepth: 1_000 },
-    ...{ precision: 14, encodesInvalid: false, decodesInvalid: true, keepsBuffer: true },
+    convertsSparse: false,
+    sparseRatio: 2,
+    sparseSafe: 10,
+    encodeDepth: 1_000,
+    decodeDepth: 1_000,
+    precision: 14,
+    encodesInvalid: false,
+    decodesInvalid: true,
+    keepsBuffer: true,
   };
 }
 

@@ -36,6 +36,7 @@ export function isTruthy(value: Value): boolean {
   return value !== undefined && value !== false;
 }
 
+const DIGITS = /^\d+$/;
 const NUMBER =
   /^[ \t-\r]*([+-]?)(?:(0[xX][\da-fA-F]+)|((?:\d+(?:\.\d*)?|\.\d+)(?:[eE][+-]?\d+)?)|(inf(?:inity)?)|nan)[ \t-\r]*$/i;
 
@@ -43,6 +44,7 @@ const NUMBER =
 export function toNumber(value: Value): number | undefined {
   if (typeof value === 'number') return value;
   if (typeof value !== 'string') return undefined;
+  if (DIGITS.test(value)) return Number(value);
   const found = NUMBER.exec(value);
   if (found === null) return undefined;
   const [, sign, hex, decimal, infinite] = found;

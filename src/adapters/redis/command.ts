@@ -5,6 +5,7 @@ import { MAX_48_BITS } from '../../store/record.js';
 import type { Course, Plan } from './plan.js';
 import type { RedisClient } from './redis-client.js';
 import type { Reply } from './replies.js';
+import { textOf } from './scripts/program.js';
 import type { SlotOwners } from './slot-owners.js';
 
 export type CommandGroup =
@@ -114,19 +115,19 @@ export function arg(args: readonly Buffer[], index: number): Buffer {
 
 /** In lower case: options and names of subcommands. */
 export function word(args: readonly Buffer[], index: number): string {
-  return arg(args, index).toString('latin1').toLowerCase();
+  return textOf(arg(args, index)).toLowerCase();
 }
 
 /** How many of something. */
 export function positive(bytes: Buffer): number {
-  const text = bytes.toString('latin1');
+  const text = textOf(bytes);
   if (/^(?:0|[1-9]\d{0,17})$/.test(text)) return Number(text);
   throw new CommandError('ERR value is out of range, must be positive');
 }
 
 /** @throws CommandError for what is not a 64-bit integer as Redis writes them. */
 export function int64(bytes: Buffer): bigint {
-  const text = bytes.toString('latin1');
+  const text = textOf(bytes);
   if (!/^(?:0|-?[1-9]\d{0,18})$/.test(text)) throw new CommandError(NOT_AN_INTEGER);
   const value = BigInt(text);
   if (value > MAX_INT64 || value < -MAX_INT64 - 1n) throw new CommandError(NOT_AN_INTEGER);
@@ -135,12 +136,14 @@ export function int64(bytes: Buffer): bigint {
 
 /** As `int64`, rounded where a double is not exact. */
 export function integer(bytes: Buffer): number {
+  const text = textOf(bytes);
+  if (/^(?:0|-?[1-9]\d{0,14})$/.test(text)) return Number(text);
   return Number(int64(bytes));
 }
 
 /** @param problem what is told of anything else than an integer from `least` on */
 export function integerFrom(least: number, bytes: Buffer, problem: string): number {
-  const text = bytes.toString('latin1');
+  const text = textOf(bytes);
   const value = /^(?:0|-?[1-9]\d{0,18})$/.test(text) ? Number(text) : NaN;
   if (value >= least && value <= Number(MAX_INT64)) return value;
   throw new CommandError(`ERR ${problem}`);

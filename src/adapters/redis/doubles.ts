@@ -1,11 +1,14 @@
 /** Doubles as Redis reads and writes them. */
 
+/** Most scores. */
+const SHORT_INTEGER = /^\d{1,20}$/;
 const DECIMAL = /^[+-]?(?:\d+\.?\d*|\.\d+)(?:e[+-]?\d+)?$/i;
 const HEXADECIMAL = /^([+-]?)(0x[\da-f]+)$/i;
 const INFINITE = /^([+-]?)inf(?:inity)?$/i;
 
 /** Undefined: it is no number, or too large or too small for one. */
 export function parseDouble(text: string): number | undefined {
+  if (SHORT_INTEGER.test(text)) return Number(text);
   const [, sign, digits] = INFINITE.exec(text) ?? HEXADECIMAL.exec(text) ?? [];
   if (sign !== undefined) return (sign === '-' ? -1 : 1) * (digits === undefined ? Infinity : Number(digits));
   if (!DECIMAL.test(text)) return undefined;

@@ -1,5 +1,5 @@
 /** Commands for hashes. Each is about one key, so that all of them can be parts of transactions. */
-import { EMPTY_BYTES } from '../../base/bytes.js';
+import { EMPTY_BYTES, toLatin1 } from '../../base/bytes.js';
 import { isForNoNumber } from '../../store/commands/increment.js';
 import { type Field, fieldsIn as decodeFields } from '../../store/hashes/fields.js';
 import { valuesIn } from '../../store/hashes/hash-answers.js';
@@ -21,8 +21,9 @@ const WRITE: readonly CommandFlag[] = ['write', 'denyoom', 'fast'];
 /** Those behind the key. */
 function fieldsIn(command: string, args: readonly Buffer[]): Field[] {
   if (args.length % 2 === 0) throw new CommandError(`ERR wrong number of arguments for '${command}' command`);
-  const count = (args.length - 1) / 2;
-  return Array.from({ length: count }, (_, i) => ({ name: arg(args, 2 * i + 1), value: arg(args, 2 * i + 2) }));
+  const fields: Field[] = [];
+  for (let i = 1; i < args.length; i += 2) fields.push({ name: arg(args, i), value: arg(args, i + 1) });
+  return fields;
 }
 
 type Changed = (answer: { readonly count: number; readonly value: Uint8Array | null }) => Reply;
@@ -56,7 +57,7 @@ const listAll = (args: readonly Buffer[], part: FieldPart, tell: (fields: readon
 
 function increment(args: readonly Buffer[]): Plan {
   const what = { type: 'increment', name: arg(args, 1), delta: int64(arg(args, 2)) } as const;
-  const tell: Changed = ({ value }) => BigInt(Buffer.from(value ?? EMPTY_BYTES).toString('latin1'));
+  const tell: Changed = ({ value }) => BigInt(toLatin1(value ?? EMPTY_BYTES));
   return change(args, what, tell, refusedFor('an integer', 'increment or decrement would overflow'));
 }
 

@@ -72,10 +72,12 @@ export class DraftedFields implements ChangedFields {
 
   /** As the store would (hashes/hash-answers.ts). */
   answer(question: HashQuestion): Uint8Array | null {
-    if (question.type === 'fields') {
-      this.readAhead(question.names);
-      return encodeValues(question.names.map((name) => this.get(name)));
-    }
+    if (question.type !== 'fields') return this.answerAboutMany(question);
+    this.readAhead(question.names);
+    return encodeValues(question.names.map((name) => this.get(name)));
+  }
+
+  private answerAboutMany(question: Exclude<HashQuestion, { type: 'fields' }>): Uint8Array | null {
     const { stored, of } = this;
     if (stored !== undefined && this.changeCount === 0) return stored.answer(question);
     const added = this.changed().flatMap(({ name, value, stored: old }) => (value && !old ? [{ name, value }] : []));

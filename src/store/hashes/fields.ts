@@ -118,8 +118,9 @@ export function* eachFieldIn(bytes: Uint8Array): Generator<Field> {
 export function replaced(fields: Uint8Array, start: number, end: number, field: Field | undefined): Uint8Array {
   const newBytes = field === undefined ? 0 : fieldBytes(field);
   const bytes = SLAB.take(fields.length - (end - start) + newBytes);
-  bytes.set(fields.subarray(0, start));
+  // Without a view where all of them stay in front.
+  if (start > 0) bytes.set(start === fields.length ? fields : fields.subarray(0, start));
   if (field !== undefined) writeField(bytes, start, field);
-  bytes.set(fields.subarray(end), start + newBytes);
+  if (end < fields.length) bytes.set(fields.subarray(end), start + newBytes);
   return bytes;
 }

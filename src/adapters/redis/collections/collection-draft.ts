@@ -2,13 +2,14 @@
  * The fields of one collection while a command works on it: each is read once, when it is needed, and what has changed is written at the end. The command
  * runs where its key is at hand (plan.ts), so nobody sees the middle.
  */
+import { assert } from '../../../base/assert.js';
 import { fromLatin1 } from '../../../base/bytes.js';
 import type { Ordered } from '../../../order/ordered.js';
 import type { Collection } from '../../../store/collection.js';
 import type { Field } from '../../../store/hashes/fields.js';
 import { valuesIn } from '../../../store/hashes/hash-answers.js';
 import type { KeyRequest } from '../../../store/requests.js';
-import { asked, type KeyAnswer } from '../plan.js';
+import type { KeyAnswer } from '../plan.js';
 
 /** A part of a course that comes to a result. */
 export type Steps<Result> = Generator<KeyRequest, Result, KeyAnswer>;
@@ -26,6 +27,12 @@ export const fieldsWith = (draft: Fields, prefix: string): Fields => ({
   delete: (name) => draft.delete(prefix + name),
 });
 
+/** Names of one letter, such as that of a root, by its code. Nobody writes to them. */
+const LETTERS = Array.from({ length: 256 }, (_, code) => Uint8Array.of(code));
+
+const bytesOfName = (name: string): Uint8Array =>
+  (name.length === 1 ? LETTERS[name.charCodeAt(0)] : undefined) ?? fromLatin1(name);
+
 export class CollectionDraft {
   readonly key: Uint8Array;
   readonly of: Collection;
@@ -39,17 +46,14 @@ export class CollectionDraft {
   }
 
   *get(name: string): Steps<Uint8Array | undefined> {
-    if (!this.fields.has(name)) yield* this.read([name]);
+    if (!this.fields.has(name)) this.take([name], yield this.questionFor([name]));
     return this.fields.get(name);
   }
 
   /** Those that are not known yet, with one request. */
   *read(names: readonly string[]): Steps<void> {
     const missing = names.filter((name) => !this.fields.has(name));
-    if (missing.length === 0) return;
-    const hash = { type: 'fields', names: missing.map(fromLatin1), of: this.of } as const;
-    const { value } = yield* asked({ type: 'get', key: this.key, hash });
-    valuesIn(value, missing.length).forEach((found, i) => this.fields.set(missing[i] ?? '', found ?? undefined));
+    if (missing.length > 0) this.take(missing, yield this.questionFor(missing));
   }
 
   set(name: string, value: Uint8Array): void {
@@ -64,16 +68,34 @@ export class CollectionDraft {
 
   /** What is new first: a collection without fields ends, and its time to live with it. */
   *save(): Steps<void> {
+    if (this.changed.size > 0) for (const request of this.takeChanges()) yield request;
+  }
+
+  // Generators take memory for all that they may need, at each call: so the work is done beside them.
+
+  private questionFor(names: readonly string[]): KeyRequest {
+    return { type: 'get', key: this.key, hash: { type: 'fields', names: names.map(bytesOfName), of: this.of } };
+  }
+
+  private take(names: readonly string[], answer: KeyAnswer): void {
+    assert(answer.type === 'get', 'a get is answered by a get');
+    const values = valuesIn(answer.value, names.length);
+    for (let i = 0; i < names.length; i++) this.fields.set(names[i] ?? '', values[i] ?? undefined);
+  }
+
+  private takeChanges(): readonly KeyRequest[] {
     const { key, of } = this;
     const fields: Field[] = [];
     const names: Uint8Array[] = [];
     for (const name of this.changed) {
       const value = this.fields.get(name);
-      if (value === undefined) names.push(fromLatin1(name));
-      else fields.push({ name: fromLatin1(name), value });
+      if (value === undefined) names.push(bytesOfName(name));
+      else fields.push({ name: bytesOfName(name), value });
     }
     this.changed.clear();
-    if (fields.length > 0) yield* asked({ type: 'change-hash', key, change: { type: 'set', fields, of } });
-    if (names.length > 0) yield* asked({ type: 'change-hash', key, change: { type: 'remove', names, of } });
+    const requests: KeyRequest[] = [];
+    if (fields.length > 0) requests.push({ type: 'change-hash', key, change: { type: 'set', fields, of } });
+    if (names.length > 0) requests.push({ type: 'change-hash', key, change: { type: 'remove', names, of } });
+    return requests;
   }
 }

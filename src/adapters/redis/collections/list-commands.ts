@@ -85,8 +85,10 @@ export class List {
       const size = Math.min(STRETCH, last - read);
       const begin = from === 'left' ? read : this.length - read - size;
       const some = yield* this.slice(begin, begin + size);
-      const places = some.map((each, i) => (bytesEqual(each, element) ? begin + i : -1)).filter((place) => place >= 0);
-      for (const place of from === 'left' ? places : places.reverse()) found.push(place);
+      for (let i = 0; i < size; i++) {
+        const at = from === 'left' ? i : size - 1 - i;
+        if (bytesEqual(some[at] ?? EMPTY_BYTES, element)) found.push(begin + at);
+      }
     }
     return found.slice(0, count);
   }

@@ -19,6 +19,7 @@ import { doubleText, parseDouble } from '../doubles.js';
 import { ask, type Course, type Plan } from '../plan.js';
 import { type CommandRow, toCommand } from '../planned-command.js';
 import type { Reply } from '../replies.js';
+import { textOf } from '../scripts/program.js';
 import { type CourseRow, courseCommand } from './collection-command.js';
 import type { Steps } from './collection-draft.js';
 import { countIn, ROOT_NAME } from '../../../order/ordered.js';
@@ -62,8 +63,10 @@ const length = (args: readonly Buffer[]): Plan =>
 const ADD_OPTIONS = ['nx', 'xx', 'gt', 'lt', 'ch', 'incr'] as const;
 type AddOption = (typeof ADD_OPTIONS)[number];
 
+const addOption = (given: string): AddOption | undefined => ADD_OPTIONS.find((known) => known === given);
+
 function scoreArg(bytes: Buffer): number {
-  const score = parseDouble(bytes.toString('latin1'));
+  const score = parseDouble(textOf(bytes));
   if (score === undefined) throw new CommandError('ERR value is not a valid float');
   return score;
 }
@@ -71,7 +74,7 @@ function scoreArg(bytes: Buffer): number {
 function add(args: readonly Buffer[]): (set: SortedSet) => Steps<Reply> {
   const options = new Set<AddOption>();
   let at = 1;
-  for (let option; (option = ADD_OPTIONS.find((known) => known === word(args, at))); at++) options.add(option);
+  for (let option; (option = addOption(word(args, at))); at++) options.add(option);
   const pairs = args.slice(at);
   if (pairs.length % 2 !== 0) throw syntaxError();
   if (options.has('nx') && options.has('xx')) {
@@ -83,15 +86,13 @@ function add(args: readonly Buffer[]): (set: SortedSet) => Steps<Reply> {
   if (options.has('incr') && pairs.length > 2) {
     throw new CommandError('ERR INCR option supports a single increment-element pair');
   }
-  const members = Array.from({ length: pairs.length / 2 }, (_, i) => ({
-    score: scoreArg(arg(pairs, 2 * i)),
-    member: arg(pairs, 2 * i + 1),
-  }));
+  const members: ScoredMember[] = [];
+  for (let i = 0; i < pairs.length; i += 2) members.push({ score: scoreArg(arg(pairs, i)), member: arg(pairs, i + 1) });
   return (set) => addAll(set, members, options);
 }
 
 function* addAll(set: SortedSet, members: readonly ScoredMember[], options: ReadonlySet<AddOption>): Steps<Reply> {
-  yield* set.scoresOf(members.map(({ member }) => member)); // all with one request
+  if (members.length > 1) yield* set.scoresOf(members.map(({ member }) => member)); // all with one request
   const increments = options.has('incr');
   let [added, changed] = [0, 0];
   for (const { member, score: given } of members) {

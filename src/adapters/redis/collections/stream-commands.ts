@@ -134,7 +134,7 @@ function* trim(args: readonly Buffer[]): Course {
   const stream = yield* Stream.open(arg(args, 0));
   if (!stream.isThere) return 0;
   const removed = yield* trimBy(stream, options);
-  yield* stream.save();
+  if (removed > 0) yield* stream.save();
   return removed;
 }
 

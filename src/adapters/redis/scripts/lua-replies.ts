@@ -27,20 +27,21 @@ export function luaReply(value: Value, client: Protocol, own: Protocol): string 
     // Before it is written: a table that is there twice in another, and that in the next, soon comes to more than there is memory for.
     left -= typeof item === 'string' ? item.length + LEAST_BYTES : LEAST_BYTES;
     if (left < 0) throw new AnswerTooLong();
-    return written(item, client, own, level, (inner) => write(inner, level + 1));
+    return typeof item === 'string'
+      ? bulk(item)
+      : written(item, client, own, level, (inner) => write(inner, level + 1));
   };
   return write(value, 0);
 }
 
 function written(
-  value: Value,
+  value: Exclude<Value, string>,
   client: Protocol,
   own: Protocol,
   level: number,
   within: (item: Value) => string,
 ): string {
   const none = client === 3 ? '_\r\n' : '$-1\r\n';
-  if (typeof value === 'string') return bulk(value);
   if (typeof value === 'number') return `:${integerOf(value)}\r\n`;
   if (typeof value === 'boolean') {
     if (own === 2) return value ? ':1\r\n' : none;
@@ -105,7 +106,11 @@ export function luaValue(reply: Reply, own: Protocol): Value {
   if (typeof reply === 'number') return reply;
   if (typeof reply === 'bigint') return Number(reply);
   if (typeof reply === 'string') return Buffer.from(reply).toString('latin1');
-  if (reply instanceof Uint8Array) return textOf(reply);
+  return reply instanceof Uint8Array ? textOf(reply) : composedValue(reply, own);
+}
+
+/** By itself: the functions that it makes would cost every plain reply their memory. */
+function composedValue(reply: Exclude<Extract<Reply, object>, Uint8Array>, own: Protocol): Value {
   const list = (items: readonly Reply[]): LuaTable => new LuaTable(items.map((item) => luaValue(item, own)));
   if (isList(reply)) return list(reply);
   switch (reply.type) {

@@ -160,6 +160,6 @@ export function decodeReplies(told: Uint8Array): CommandReplies {
 
 /** Bytes as strings of Lua: as toLatin1 (base/bytes.ts), faster for long ones. */
 export function textOf(bytes: Uint8Array): string {
-  if (bytes.length <= 32) return toLatin1(bytes);
+  if (bytes.length <= 64) return toLatin1(bytes);
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString('latin1');
 }

@@ -63,13 +63,20 @@ function raised(args: Arguments, err: string): LuaError {
 /** @param host the one whose script runs */
 export function redisLibrary(host: () => ScriptHost): Readonly<Record<string, Builtin>> {
   const ask = (args: Arguments): Reply => {
-    for (const value of args.values) if (typeof value === 'number') args.machine.step(stepsToWrite(value));
-    const words = args.values.map(wordOf);
-    const bytes = words.reduce((sum, word) => sum + (word?.length ?? 0), 0);
-    args.machine.step(COMMAND_STEPS + words.length * WORD_STEPS + bytes / BYTES_A_STEP);
-    if (words.length === 0) return refusal('Please specify at least one argument for this redis lib call');
-    if (words.includes(undefined)) return refusal('Lua redis lib command arguments must be strings or integers');
-    return host().command(words.filter((word) => word !== undefined));
+    const { values, machine } = args;
+    const words: Buffer[] = [];
+    let steps = COMMAND_STEPS + values.length * WORD_STEPS;
+    for (const value of values) {
+      if (typeof value === 'number') machine.step(stepsToWrite(value));
+      const word = wordOf(value);
+      if (word === undefined) continue;
+      words.push(word);
+      steps += word.length / BYTES_A_STEP;
+    }
+    machine.step(steps);
+    if (values.length === 0) return refusal('Please specify at least one argument for this redis lib call');
+    if (words.length < values.length) return refusal('Lua redis lib command arguments must be strings or integers');
+    return host().command(words);
   };
   const told = (args: Arguments, reply: Reply): Value => {
     const value = luaValue(reply, host().protocol);
