@@ -8,7 +8,6 @@ import { ByteReader } from '../base/byte-reader.js';
 import { ByteWriter } from '../base/byte-writer.js';
 import { ALWAYS, type KeyRequest } from './requests.js';
 import type { KvStore } from './store.js';
-import { hashOf } from './watch/key-watch.js';
 
 /** The same requests, of which plain deletes at the end are `lastDeletes`. Keys are copied. */
 export function withLastDeletes(all: readonly KeyRequest[]): {
@@ -28,8 +27,8 @@ export function withLastDeletes(all: readonly KeyRequest[]): {
 export class LastDeletes {
   private readonly bytes: Uint8Array;
   private readonly reader: ByteReader;
-  /** Of all its keys; made when somebody asks. */
-  private hashes: Set<number> | undefined;
+  /** A bit for each of the keys that were left when somebody first asked. */
+  private filter: Uint8Array | undefined;
 
   /** @param bytes borrowed for as long as this is in use */
   constructor(bytes: Uint8Array) {
@@ -47,11 +46,34 @@ export class LastDeletes {
 
   /** False: the key is certainly none of those that are left. */
   mayHave(key: Uint8Array): boolean {
-    if (this.hashes === undefined) {
-      this.hashes = new Set();
-      const rest = new ByteReader(this.bytes.subarray(this.bytes.length - this.reader.remaining));
-      while (rest.remaining > 0) this.hashes.add(hashOf(rest.lengthAndBytes()));
-    }
-    return this.hashes.has(hashOf(key));
+    this.filter ??= filterOf(this.bytes.subarray(this.bytes.length - this.reader.remaining));
+    const bit = bitOf(key, 0, key.length);
+    return ((this.filter[bit >>> 3] ?? 0) & (1 << (bit & 7))) !== 0;
   }
+}
+
+/** Of 200,000 keys, one in eighty others shares its bit with one. */
+const FILTER_BITS = 2 ** 24;
+
+/** Without a view of each key, or a Set: either would take several turns' time. */
+function filterOf(deletes: Uint8Array): Uint8Array {
+  const filter = new Uint8Array(FILTER_BITS / 8);
+  for (let at = 0; at < deletes.length;) {
+    let length = 0;
+    for (let shift = 0, byte = 0x80; byte >= 0x80; shift += 7) {
+      byte = deletes[at++] ?? 0;
+      length += (byte & 0x7f) * 2 ** shift;
+    }
+    const bit = bitOf(deletes, at, Math.min(at + length, deletes.length));
+    filter[bit >>> 3] = (filter[bit >>> 3] ?? 0) | (1 << (bit & 7));
+    at += length;
+  }
+  return filter;
+}
+
+/** By FNV-1a. */
+function bitOf(bytes: Uint8Array, from: number, to: number): number {
+  let hash = 0x811c9dc5;
+  for (let at = from; at < to; at++) hash = Math.imul(hash ^ (bytes[at] ?? 0), 0x01000193);
+  return (hash ^ (hash >>> 24)) & (FILTER_BITS - 1);
 }

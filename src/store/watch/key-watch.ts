@@ -101,7 +101,7 @@ export class KeyWatch {
 }
 
 /** FNV-1a, cut to an integer that needs no memory of its own. */
-export function hashOf(key: Uint8Array): number {
+function hashOf(key: Uint8Array): number {
   let hash = 0x811c9dc5;
   for (const byte of key) hash = Math.imul(hash ^ byte, 0x01000193);
   return hash & 0x3fffffff;
