@@ -184,8 +184,8 @@ export function readDataMessage(reader: ByteReader): DataMessage {
 function readWithDisk(reader: ByteReader): DataMessage {
   const index = reader.varint();
   const kind = reader.uint8();
-  if (kind === KINDS.append) return { ...readAppend(reader), durableIndex: index };
-  if (kind === KINDS['append-reply']) return { ...readAppendReply(reader), flushedIndex: index };
+  if (kind === KINDS.append) return readAppend(reader, index);
+  if (kind === KINDS['append-reply']) return readAppendReply(reader, index);
   throw new MalformedBytes('a data message of that kind says nothing of disks');
 }
 
@@ -202,7 +202,7 @@ function writeAppend(writer: ByteWriter, message: Append): void {
   writer.varint(message.askedBytes);
 }
 
-function readAppend(reader: ByteReader): Append {
+function readAppend(reader: ByteReader, durableIndex?: number): Append {
   const { group, position } = readPartition(reader);
   const epoch = reader.varint();
   const joinIndex = reader.varint();
@@ -215,10 +215,22 @@ function readAppend(reader: ByteReader): Append {
     return { index, epoch: entryEpoch, bytes: reader.lengthAndBytes() };
   });
   const askedBytes = reader.varint();
-  return { type: 'append', group, position, epoch, joinIndex, prevIndex, prevEpoch, commitIndex, entries, askedBytes };
+  return {
+    type: 'append',
+    group,
+    position,
+    epoch,
+    joinIndex,
+    prevIndex,
+    prevEpoch,
+    commitIndex,
+    entries,
+    askedBytes,
+    durableIndex,
+  };
 }
 
-function readAppendReply(reader: ByteReader): AppendReply {
+function readAppendReply(reader: ByteReader, flushedIndex?: number): AppendReply {
   const { group, position } = readPartition(reader);
   const status = STATUSES[reader.uint8()];
   if (status === undefined) throw new MalformedBytes('reply to an Append with an unknown status');
@@ -229,7 +241,19 @@ function readAppendReply(reader: ByteReader): AppendReply {
   const freeBytes = reader.varint();
   const pressure = PRESSURES[reader.uint8()];
   if (pressure === undefined) throw new MalformedBytes('reply to an Append with an unknown pressure');
-  return { type: 'append-reply', group, position, status, epoch, joinIndex, index, appliedIndex, freeBytes, pressure };
+  return {
+    type: 'append-reply',
+    group,
+    position,
+    status,
+    epoch,
+    joinIndex,
+    index,
+    appliedIndex,
+    freeBytes,
+    pressure,
+    flushedIndex,
+  };
 }
 
 type Parity = NonNullable<ShardReply['parity']>;
