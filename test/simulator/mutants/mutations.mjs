@@ -209,8 +209,8 @@ export const MUTATIONS = [
     name: 'expiry-by-own-clock',
     breaks: 'what an entry does follows from the entry alone',
     file: 'src/actors/data/state-machine.ts',
-    find: 'this.store.advanceTime(timeMs);',
-    put: 'this.store.advanceTime(timeMs + (entry.index % 7 === 0 ? this.applied - entry.index + Math.round(performance.now()) % 2 : 0));',
+    find: 'store.advanceTime(timeMs);',
+    put: 'store.advanceTime(timeMs + (index % 7 === 0 ? this.applied - index + Math.round(performance.now()) % 2 : 0));',
   },
   {
     name: 'expiry-waits-for-the-wall-clock',
