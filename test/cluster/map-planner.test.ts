@@ -150,6 +150,12 @@ describe('removal', () => {
   test('is not planned while fewer than k are alive: who comes back is then still in sync', () => {
     expect(planMapChange(MAP, observe(MAP, 5, { 1: DEAD, 2: DEAD, 4: DEAD }))).toBeUndefined();
   });
+
+  test('is not planned while too many others have been silent nearly as long: they may have died together', () => {
+    const nearly = { heardMsAgo: TIMINGS.heartbeatTimeoutMs - TIMINGS.heartbeatMs };
+    expect(planMapChange(MAP, observe(MAP, 5, { 1: DEAD, 2: nearly, 4: nearly }))).toBeUndefined();
+    expect(planMapChange(MAP, observe(MAP, 5, { 1: DEAD, 2: nearly }))).toEqual(remove(1));
+  });
 });
 
 describe('broken links', () => {
