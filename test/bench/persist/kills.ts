@@ -13,7 +13,7 @@ const SIZE = { keyBytes: 16, valueBytes: 1024 };
 const WRITERS = 32;
 const UNWATCHED = { signal: new AbortController().signal, onProgress: () => undefined };
 
-/** Entries are overwritten in their order, each once, with the value of an entry so much further on. */
+/** Entries are overwritten in their order, each once, with the value of the next one. */
 class Trial {
   private readonly cluster: ProcessCluster;
   private readonly client: DcacheClient<Buffer>;
@@ -72,7 +72,7 @@ class Trial {
   }
 
   private laterValueOf(n: number): Buffer {
-    return valueOf(SIZE, n + this.entries);
+    return valueOf(SIZE, n + 1);
   }
 
   private async differing(all: readonly number[], isRight: (n: number, value: Buffer) => boolean): Promise<number[]> {
