@@ -176,6 +176,8 @@ export const LIMITS = {
   maxForwardsUnderWay: 4_096,
   /** Bytes that wait for the socket of a forwarding link: above it requests are refused, and answers with values sent another way. */
   maxForwardBacklogBytes: 32 * MIB,
+  /** The same for answers to a client, of whom there are many. */
+  maxClientBacklogBytes: 8 * MIB,
 } as const;
 
 assert(LIMITS.maxClientMessageBytes >= LIMITS.maxValueBytes + LIMITS.maxKeyBytes + KIB, 'a value fits its message');

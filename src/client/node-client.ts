@@ -1,6 +1,5 @@
 /**
- * The way to one node: a Session for everything, and beside it a link for small requests while few are under way, as from a program that asks for one
- * thing after the other. There it costs half as much.
+ * The way to one node: a Session for everything, and beside it a link for the small requests of a program that keeps asking. There they cost half as much.
  *
  * Requests that touch the same key keep their order: as long as one of them is under way, the others go the same way, or wait for it.
  */
@@ -14,12 +13,16 @@ import { nowMs, queueMicrotask, setTimeout } from '../adapters/real-timers.js';
 import type { Dialer } from '../adapters/security/dialer.js';
 import type { DcacheError } from '../base/errors.js';
 import type { Topology } from '../service/topology.js';
-import { type Caller, isWrite, type KvReply, type KvRequest } from '../store/requests.js';
+import { type Caller, isWrite, type KvReply, type KvRequest, requestBytes } from '../store/requests.js';
+import { KeysUnderWay, placeOf, type Touch } from './keys-under-way.js';
 
-/** With more under way, a Session takes them together and costs less. */
-const MOST_BY_LINK = 16;
-/** A link is made for whoever asks so often, one after the other, within UNUSED_MS. */
-const LONE_REQUESTS = 8;
+/** A link cannot make a program wait for its node: what is beyond these goes by the Session, which can. */
+const MOST_BY_LINK = 1_024;
+const MOST_LINK_BYTES = 4 * 1024 * 1024;
+/** A link is made for whoever asks at so many moments within UNUSED_MS. */
+const MOMENTS = 8;
+/** Requests that overlap and are closer than this are of one. */
+const MOMENT_MS = 5;
 /** A link that was not used for so long is closed: whether it still stands would have to be found out. */
 const UNUSED_MS = 2_000;
 /** From the end of a link to the next one. Doubles while none comes about. */
@@ -27,7 +30,7 @@ const FIRST_PAUSE_MS = 1_000;
 const LONGEST_PAUSE_MS = 60_000;
 
 /** A request and whoever waits for it. */
-interface Asked {
+interface Asked extends Touch {
   readonly request: KvRequest;
   readonly timeoutMs: number;
   readonly startedAtMs: number;
@@ -46,9 +49,12 @@ export class NodeClient {
   private linkUsedAt = 0;
   /** To go by the Session, in their order, when the link has answered what they must not overtake. */
   private held: Asked[] = [];
-  /** Requests that were asked alone, since `aloneSinceMs`. */
-  private alone = 0;
-  private aloneSinceMs = -Infinity;
+  private readonly byLink = new KeysUnderWay();
+  private readonly bySession = new KeysUnderWay();
+  /** Of requests under way there. */
+  private linkBytes = 0;
+  /** At which something was asked without a link: how many, the first and the last. */
+  private moments = { count: 0, firstMs: -Infinity, lastMs: -Infinity };
   private pauseMs = FIRST_PAUSE_MS;
   private pausedUntilMs = -Infinity;
 
@@ -96,41 +102,44 @@ export class NodeClient {
     resolve: (reply: KvReply) => void,
     reject: (error: DcacheError) => void,
   ): void {
-    const asked = { request, timeoutMs, startedAtMs: nowMs(), signal, resolve, reject };
+    const startedAtMs = nowMs();
+    const place = placeOf(request);
+    const asked = { request, timeoutMs, startedAtMs, signal, resolve, reject, place, isWrite: isWrite(request) };
     if (this.held.length > 0) return void this.held.push(asked);
-    const link = this.usableLink();
+    const link = this.usableLink(startedAtMs);
     if (link === undefined) {
-      this.maybeLink();
+      this.maybeLink(startedAtMs);
       return this.askBySession(asked);
     }
-    const isFit = signal === undefined && isSmall(request);
-    const isQuiet = this.session.pending === 0 && link.underWay < MOST_BY_LINK;
-    if (isFit && isQuiet) this.askByLink(link, asked);
-    else if (link.underWay === 0 || !link.isAsked((other) => meet(request, other))) this.askBySession(asked);
-    else if (isFit && (this.session.pending === 0 || keyOf(request) !== undefined)) this.askByLink(link, asked);
+    const isFit = signal === undefined && isSmall(request) && !this.bySession.meets(asked);
+    const hasRoom = link.underWay < MOST_BY_LINK && this.linkBytes < MOST_LINK_BYTES;
+    if (isFit && hasRoom) this.askByLink(link, asked);
+    else if (link.underWay === 0 || !this.byLink.meets(asked)) this.askBySession(asked);
     else this.held.push(asked);
   }
 
   /** Undefined as well when it is in doubt. */
-  private usableLink(): AskingLink | undefined {
+  private usableLink(atMs: number): AskingLink | undefined {
     const { link } = this;
     if (link?.isReady !== true) return undefined;
-    const isUsed = nowMs() - link.lastUsedMs < UNUSED_MS && Math.abs(Date.now() - this.linkUsedAt) < UNUSED_MS;
-    if (isUsed || link.underWay > 0) return link;
+    if (link.underWay > 0) return link;
+    if (atMs - link.lastUsedMs < UNUSED_MS && Math.abs(Date.now() - this.linkUsedAt) < UNUSED_MS) return link;
     this.link = undefined;
     link.close();
     return undefined;
   }
 
   private askByLink(link: AskingLink, asked: Asked): void {
-    this.linkUsedAt = Date.now();
+    const bytes = requestBytes(asked.request);
+    this.linkBytes += bytes;
+    this.byLink.count(asked, 1);
     link.ask(asked.request, asked.timeoutMs, {
       onReply: (reply) => {
-        this.onLinkAnswered();
+        this.onLinkAnswered(asked, bytes);
         asked.resolve(reply);
       },
       onFailure: (error) => {
-        this.onLinkAnswered();
+        this.onLinkAnswered(asked, bytes);
         // The link has broken before the node could do it.
         if (error.code === 'UNREACHABLE') this.askBySession(asked);
         else asked.reject(error);
@@ -141,13 +150,25 @@ export class NodeClient {
   private askBySession(asked: Asked): void {
     const { request, timeoutMs, startedAtMs, signal, resolve, reject } = asked;
     const leftMs = Math.ceil(timeoutMs - (nowMs() - startedAtMs));
-    if (leftMs < 1) reject(timeoutError({ request, exposed: false }, this.address, timeoutMs));
-    else this.session.send(request, leftMs, false, signal, resolve, reject);
+    if (leftMs < 1) return reject(timeoutError({ request, exposed: false }, this.address, timeoutMs));
+    const onReply = (reply: KvReply): void => {
+      this.bySession.count(asked, -1);
+      resolve(reply);
+    };
+    this.bySession.count(asked, 1);
+    this.session.send(request, leftMs, false, signal, onReply, (error) => {
+      this.bySession.count(asked, -1);
+      reject(error);
+    });
   }
 
-  /** In a turn of its own: of several that fail together, the others come first. */
-  private onLinkAnswered(): void {
+  private onLinkAnswered(asked: Asked, bytes: number): void {
+    this.linkBytes -= bytes;
+    this.byLink.count(asked, -1);
     this.pauseMs = FIRST_PAUSE_MS;
+    if ((this.link?.underWay ?? 0) > 0) return;
+    this.linkUsedAt = Date.now();
+    // In a turn of its own: of several that fail together, the others come first.
     if (this.held.length > 0) queueMicrotask(() => this.release());
   }
 
@@ -158,14 +179,12 @@ export class NodeClient {
     for (const asked of held) this.askBySession(asked);
   }
 
-  private maybeLink(): void {
-    const now = nowMs();
-    if (this.link !== undefined || !this.session.takesLinks || this.session.pending > 0) return;
-    if (now - this.aloneSinceMs > UNUSED_MS) {
-      this.aloneSinceMs = now;
-      this.alone = 0;
-    }
-    if (++this.alone < LONE_REQUESTS || now < this.pausedUntilMs || this.bond.id === '') return;
+  private maybeLink(atMs: number): void {
+    if (this.link !== undefined || !this.session.takesLinks) return;
+    if (this.session.pending > 0 && atMs - this.moments.lastMs < MOMENT_MS) return;
+    if (atMs - this.moments.firstMs > UNUSED_MS) this.moments = { count: 0, firstMs: atMs, lastMs: atMs };
+    this.moments.lastMs = atMs;
+    if (++this.moments.count < MOMENTS || atMs < this.pausedUntilMs || this.bond.id === '') return;
     this.linkUsedAt = Date.now();
     const link = dialClientLink(this.address, {
       clusterId: this.bond.id,
@@ -195,16 +214,4 @@ export class NodeClient {
     this.pausedUntilMs = Math.max(this.pausedUntilMs, nowMs() + this.pauseMs);
     this.pauseMs = Math.min(LONGEST_PAUSE_MS, 2 * this.pauseMs);
   }
-}
-
-/** Whether the order of two requests matters. */
-function meet(one: KvRequest, other: KvRequest): boolean {
-  if (!isWrite(one) && !isWrite(other)) return false;
-  const [key, otherKey] = [keyOf(one), keyOf(other)];
-  return key === undefined || otherKey === undefined || Buffer.compare(key, otherKey) === 0;
-}
-
-/** Undefined: it may be about any. */
-function keyOf(request: KvRequest): Uint8Array | undefined {
-  return 'key' in request && request.type !== 'transaction' ? request.key : undefined;
 }

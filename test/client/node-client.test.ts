@@ -78,6 +78,25 @@ test('who asks one thing after the other does so over a link, and gets the same 
   expect(node.received.length).toBe(before + 1);
 });
 
+test('who always has many under way comes to a link as well; what is too much for it goes by the Session', async () => {
+  const { client, dialer } = await open();
+  const session = vi.spyOn(client['session'], 'send');
+  let inARow = 0;
+  const lane = async (_: unknown, i: number): Promise<void> => {
+    while (inARow < 500) {
+      const before = session.mock.calls.length;
+      const reply = ask(client, get(`key ${i}`));
+      inARow = session.mock.calls.length === before ? inARow + 1 : 0;
+      await reply;
+    }
+  };
+  await Promise.all(Array.from({ length: 50 }, lane));
+  expect(dialer.links).toBe(1);
+  session.mockClear();
+  await Promise.all(Array.from({ length: 1_500 }, (_, i) => ask(client, get(`key ${i}`))));
+  expect(session).toHaveBeenCalledTimes(1_500 - 1_024);
+});
+
 test('what touches one key arrives in the order in which it was asked, by whichever way', async () => {
   const waiting: (() => void)[] = [];
   const scene = await open(({ type }) => (type === 'get' ? MISS : DONE));

@@ -116,11 +116,6 @@ export class AskingLink implements ConnectionListener {
     return this.pending;
   }
 
-  /** Whether there is one among them. */
-  isAsked(isMeant: (request: KvRequest) => boolean): boolean {
-    return this.opens(({ request }) => isMeant(request)).length > 0;
-  }
-
   /** Whether requests can be asked. */
   get isReady(): boolean {
     return this.greeted && this.connection.isOpen;

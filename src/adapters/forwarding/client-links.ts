@@ -1,5 +1,5 @@
 /**
- * Links that clients make to the client port beside their Sessions: requests and answers in frames, which cost a fraction of HTTP/2 while few are under way.
+ * Links that clients make to the client port beside their Sessions: requests and answers in frames, which cost a fraction of HTTP/2.
  * A client says once which cluster it means and who it is. Other nodes come in by the same door, to tell what was published, and in raft mode to pass requests on.
  */
 import type { Socket } from 'node:net';

@@ -161,7 +161,8 @@ class AnsweringLink implements ConnectionListener {
     }
     if (reply.type !== 'get' || reply.value === null) return reply;
     const { length } = reply.value;
-    const isTooMuch = length > LIMITS.largeValueBytes || this.backlogBytes + length > LIMITS.maxForwardBacklogBytes;
+    const most = this.asker.forwards ? LIMITS.maxForwardBacklogBytes : LIMITS.maxClientBacklogBytes;
+    const isTooMuch = length > LIMITS.largeValueBytes || this.backlogBytes + length > most;
     return isTooMuch ? BY_SESSION : reply;
   }
 
