@@ -27,6 +27,8 @@ export const LIMITS = {
   maxLongScriptKeys: 200_000,
   /** Its changes in ecc mode. Each takes up to 10 µs of that turn, and a node whose turn outlasts its lease is taken out. */
   maxEccScriptChanges: 20_000,
+  /** Names that the calls of KEYS in a script find together: they travel with it. */
+  maxScriptListBytes: 512 * KIB,
   /** Texts of scripts that a node keeps for EVALSHA; the last one in any case. */
   maxScriptTextBytes: 32 * MIB,
   /** A value above this travels in pieces: on a Session, between nodes, and in the logs of both modes. */

@@ -80,6 +80,11 @@ export class DraftStore {
     return [...this.keys.values()].map(({ seen }) => seen);
   }
 
+  /** The same, as they are now. */
+  *knownKeys(): Generator<{ readonly key: Uint8Array; readonly exists: boolean }, void> {
+    for (const { seen, content } of this.keys.values()) yield { key: seen.key, exists: content !== undefined };
+  }
+
   /** Whether the key is still as somebody has seen it, by what has been done here as well. */
   isUnchanged({ key, version, expiresAtMs }: SeenKey): boolean {
     const { seen, hasChanged } = this.keyOf(key);

@@ -69,6 +69,39 @@ describe.each(SHAPES)('in %s', (_, shape) => {
     expect(found.size).toBe(4);
   });
 
+  test('a script finds keys by a pattern: those of its database, with what it has done itself', async () => {
+    const [first, second, third] = [programs[0]!, programs[1]!, programs[2]!];
+    await Promise.all([first.set('found:0', '1'), second.set('found:3', '1')]);
+    const script = `
+      redis.call('INCR', KEYS[1])
+      redis.call('DEL', 'found:a')
+      redis.call('SET', 'found:c', 'more:*')
+      local names = redis.call('KEYS', 'found:*')
+      for _, name in ipairs(redis.call('KEYS', redis.call('GET', names[1]))) do table.insert(names, name) end
+      table.sort(names)
+      return names`;
+    const [, names, runs] = await Promise.all([
+      third.mset('found:a', '1', 'found:b', 'more:*', 'more:1', '1'),
+      third.eval(script, 1, 'runs'),
+      third.get('runs'),
+    ]);
+    expect([names, runs]).toEqual([['found:b', 'found:c', 'more:1'], '1']);
+    expect(await first.eval("return redis.call('KEYS', 'found:*')", 0)).toEqual(['found:0']);
+    expect(await third.eval("return redis.call('DEL', unpack(redis.call('KEYS', 'found:*')))", 0)).toBe(2);
+    expect(await third.eval("return #redis.call('KEYS', 'found:*')", 0)).toBe(0);
+  });
+
+  test('a script may ask for many patterns, but not for ever new ones, nor for too many names', async () => {
+    const third = programs[2]!;
+    await third.mset('worker:599', '1', 'chain', '1');
+    const many = "local n = 0 for i = 1, 600 do n = n + #redis.call('KEYS', 'worker:' .. i) end return n";
+    expect(await third.eval(many, 1, 'chain')).toBe(1);
+    const endless = "local p = 'chain' while #redis.call('KEYS', p) > 0 do p = p .. '*' end";
+    await expect(third.eval(endless, 0)).rejects.toThrow('with ever new patterns; nothing is done');
+    await Promise.all(Array.from({ length: 600 }, (_, i) => third.set(`long:${i}`.padEnd(1_000, '.'), '1')));
+    await expect(third.eval("return #redis.call('KEYS', 'long:*')", 0)).rejects.toThrow('use SCAN outside of it');
+  });
+
   test('a connection is listed with its database', async () => {
     const socket = await RedisSocket.open(cluster?.planOf('n1').redis ?? '');
     await socket.ask('SELECT', '12');

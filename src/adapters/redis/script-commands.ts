@@ -13,7 +13,8 @@ import { askProgram, runInTurn } from './programs-in-turn.js';
 import type { RedisClient } from './redis-client.js';
 import { CHANNEL_NOT_ALLOWED } from './pubsub-commands.js';
 import { errorReply, OK, type Reply } from './replies.js';
-import { encodeProgram, type ScriptScope, TOO_MUCH_AT_ONCE } from './scripts/program.js';
+import { makeLists, wantedLists } from './scripts/key-lists.js';
+import { encodeProgram, type KeyList, type ScriptScope, TOO_MUCH_AT_ONCE } from './scripts/program.js';
 import { messagesIn } from './scripts/published.js';
 
 const FLAGS: readonly CommandFlag[] = ['noscript', 'stale', 'movablekeys'];
@@ -71,6 +72,8 @@ interface Call {
   readonly keys: readonly Buffer[];
   readonly args: readonly Buffer[];
   readonly readsOnly: boolean;
+  /** What it has asked KEYS for in earlier runs, and how many of these there were. */
+  readonly listed?: { readonly lists: readonly KeyList[]; readonly runs: number };
 }
 
 function callOf(client: RedisClient, args: readonly Buffer[], isReadOnly: boolean): Call {
@@ -113,6 +116,7 @@ async function execute(call: Call, text: Buffer, ask?: Ask): Promise<Uint8Array>
     isCluster: owners !== undefined,
     declared: keys.length,
     prefixes: client.visitor.user?.prefixes ?? [],
+    lists: call.listed?.lists,
   };
   const { protocol } = client;
   const { digest, mayPublish } = factsOf(text);
@@ -123,13 +127,16 @@ async function execute(call: Call, text: Buffer, ask?: Ask): Promise<Uint8Array>
     return { program: encodeProgram(program), readsOnly };
   };
   const key = keys[0] ?? runWithoutKeys(scripts.engine, scriptWith(text));
-  if (!(key instanceof Uint8Array)) return key.told;
+  if (!(key instanceof Uint8Array)) return withLists(call, text, key.told, ask);
   if (!service.areTogether(keys)) throw crossSlot(owners);
   const named = keys.length === 0 ? [key] : keys;
   const byItself = async (askNow: Ask, whole: Script): Promise<Uint8Array> => {
-    const told = await askProgram(askNow, named, whole);
-    if (!service.hasDatabases || !bytesEqual(told, TOO_MUCH_AT_ONCE)) return told;
-    return askProgram(askNow, named, { program: concatBytes([Uint8Array.of(LONG_SIGN), whole.program]), readsOnly });
+    let told = await askProgram(askNow, named, whole);
+    if (service.hasDatabases && bytesEqual(told, TOO_MUCH_AT_ONCE)) {
+      const program = concatBytes([Uint8Array.of(LONG_SIGN), whole.program]);
+      told = await askProgram(askNow, named, { program, readsOnly });
+    }
+    return withLists(call, text, told, askNow);
   };
   if (ask !== undefined) return byItself(ask, scriptWith(text));
   const script = scriptWith(digest === '' ? text : EMPTY_BYTES);
@@ -142,6 +149,22 @@ async function execute(call: Call, text: Buffer, ask?: Ask): Promise<Uint8Array>
     resultOf: (told) => told,
     byItself: (askNow) => byItself(askNow, digest === '' ? script : scriptWith(text)),
   });
+}
+
+/** Each may ask for lists by what it has found in those before. */
+const MOST_RUNS = 16;
+
+/** `told`, unless the script has to run again with lists of keys. */
+function withLists(call: Call, text: Buffer, told: Uint8Array, ask?: Ask): Uint8Array | Promise<Uint8Array> {
+  const wanted = wantedLists(told);
+  if (wanted === undefined) return told;
+  const { client, listed: { lists: before, runs } = { lists: [], runs: 0 } } = call;
+  if (runs === MOST_RUNS) throw new CommandError('ERR the script calls KEYS with ever new patterns; nothing is done');
+  const again = async (askNow: Ask): Promise<Uint8Array> => {
+    const lists = await makeLists(before, wanted, (database, prefix) => client.keys(database, prefix));
+    return execute({ ...call, listed: { lists, runs: runs + 1 } }, text, askNow);
+  };
+  return ask === undefined ? client.requests.alone(again) : again(ask);
 }
 
 interface TextFacts {

@@ -24,6 +24,7 @@ import { failureReply } from '../outcomes.js';
 import { type Course, goThrough, type Plan, tellReplies } from '../plan.js';
 import { OK, type Reply } from '../replies.js';
 import { witness } from './command-events.js';
+import type { KeyLists } from './key-lists.js';
 import { type ScriptScope, textOf } from './program.js';
 import type { PublishedMessage } from './published.js';
 
@@ -31,6 +32,8 @@ interface WiderScope extends Pick<ScriptScope, 'isCluster' | 'prefixes'> {
   /** Of what follows: a script may choose another one. */
   database: number;
   readonly isHere: BuiltKeys;
+  /** For KEYS. */
+  readonly lists: () => KeyLists;
 }
 
 export interface CommandsWithin {
@@ -81,8 +84,12 @@ export function commandWithin(within: CommandsWithin, all: readonly Buffer[]): R
     const args = inDatabase(within.scope?.database ?? 0, command, words);
     if (command.plan !== undefined) return carryOut(within, command.plan(args));
     if (command.course !== undefined) return follow(within, command, args, command.course(args));
+    if (name === 'keys' && within.scope !== undefined) {
+      const asked = { database: within.scope.database, pattern: arg(words, 0) };
+      return within.scope.lists().find(asked, (names) => within.onBytes?.(0, names));
+    }
     if (!ABOUT_ALL.has(name)) throw new CommandError('ERR This Redis command is not allowed from script');
-    throw new CommandError(`ERR ${name.toUpperCase()} is about all keys; scripts use only those that they declare`);
+    throw new CommandError(`ERR ${name.toUpperCase()} is about all keys; ask for it outside of the script`);
   } catch (error) {
     // A defect, or a stack that is full: the draft is perhaps half changed.
     if (!(error instanceof CommandError || error instanceof DcacheError)) throw error;

@@ -28,6 +28,14 @@ export interface ScriptScope {
   /** How many keys it has declared; what comes with them beyond that says only where it runs. */
   readonly declared: number;
   readonly prefixes: readonly Uint8Array[];
+  /** For its calls of KEYS (key-lists.ts). */
+  readonly lists?: readonly KeyList[] | undefined;
+}
+
+export interface KeyList {
+  readonly database: number;
+  readonly pattern: Uint8Array;
+  readonly names: readonly Uint8Array[];
 }
 
 export function encodeProgram(program: Program): Uint8Array {
@@ -36,7 +44,7 @@ export function encodeProgram(program: Program): Uint8Array {
 
 function encoded({ text, args, protocol, scope }: Omit<Program, 'mayPublish'>, sign: number): Uint8Array {
   const writer = new ByteWriter(args.reduce((sum, arg) => sum + arg.length + 5, text.length + 16));
-  writer.uint8(sign + protocol + (scope === undefined ? 0 : SCOPE_SIGN));
+  writer.uint8(sign + protocol + (scope === undefined ? 0 : SCOPE_SIGN + (scope.lists ? KEY_LISTS_SIGN : 0)));
   if (scope !== undefined) {
     const { database, isCluster, declared, prefixes } = scope;
     writer
@@ -44,10 +52,19 @@ function encoded({ text, args, protocol, scope }: Omit<Program, 'mayPublish'>, s
       .varint(declared)
       .varint(prefixes.length);
     for (const prefix of prefixes) writer.lengthAndBytes(prefix);
+    if (scope.lists !== undefined) writeKeyLists(writer, scope.lists);
   }
   writer.lengthAndBytes(text).varint(args.length);
   for (const arg of args) writer.lengthAndBytes(arg);
   return writer.finish();
+}
+
+function writeKeyLists(writer: ByteWriter, lists: readonly KeyList[]): void {
+  writer.varint(lists.length);
+  for (const { database, pattern, names } of lists) {
+    writer.uint8(database).lengthAndBytes(pattern).varint(names.length);
+    for (const name of names) writer.lengthAndBytes(name);
+  }
 }
 
 export interface CommandList {
@@ -62,6 +79,7 @@ export interface CommandList {
 }
 
 /** Are added to the protocol. */
+const KEY_LISTS_SIGN = 8;
 const LIST_SIGN = 16;
 const PUBLISHES_SIGN = 32;
 const SCOPE_SIGN = 64;
@@ -90,8 +108,8 @@ export function encodeCommands({ watched, yields = [], commands, protocol }: Com
 export function decodeProgram(bytes: Uint8Array): Program | CommandList {
   const reader = new ByteReader(bytes);
   const sign = reader.uint8();
-  const protocol = sign % LIST_SIGN === 3 ? 3 : 2;
-  const scope = (sign & SCOPE_SIGN) === 0 ? {} : { scope: scopeIn(reader) };
+  const protocol = sign % KEY_LISTS_SIGN === 3 ? 3 : 2;
+  const scope = (sign & SCOPE_SIGN) === 0 ? {} : { scope: scopeIn(reader, sign) };
   const text = reader.lengthAndBytes();
   const args = listIn(reader, bytesIn);
   reader.end();
@@ -104,7 +122,7 @@ export function decodeProgram(bytes: Uint8Array): Program | CommandList {
   return { watched, commands, protocol, ...(args.length > 1 && { yields: args.slice(1) }) };
 }
 
-function scopeIn(reader: ByteReader): ScriptScope {
+function scopeIn(reader: ByteReader, sign: number): ScriptScope {
   const database = reader.uint8();
   const isCluster = database === CLUSTER;
   return {
@@ -112,7 +130,12 @@ function scopeIn(reader: ByteReader): ScriptScope {
     isCluster,
     declared: reader.varint(),
     prefixes: listIn(reader, bytesIn),
+    lists: (sign & KEY_LISTS_SIGN) === 0 ? undefined : listIn(reader, keyListIn),
   };
+}
+
+function keyListIn(reader: ByteReader): KeyList {
+  return { database: reader.uint8(), pattern: reader.lengthAndBytes(), names: listIn(reader, bytesIn) };
 }
 
 function listIn<Item>(reader: ByteReader, read: (reader: ByteReader) => Item): Item[] {

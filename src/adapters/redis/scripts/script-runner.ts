@@ -27,6 +27,7 @@ import { LuaError, type LuaFunction, LuaTable, type Value } from '../../lua/valu
 import { type Command, CommandError } from '../command.js';
 import type { Reply } from '../replies.js';
 import { commandWithin, type CommandsWithin } from './commands-within.js';
+import { KeyLists } from './key-lists.js';
 import { AnswerTooLong, errorText, luaReply } from './lua-replies.js';
 import { type CommandList, decodeProgram, type Program, textOf, TOO_MUCH_AT_ONCE } from './program.js';
 import { type BatchedProgram, decodeBatch, encodeAllTold } from './program-batch.js';
@@ -80,6 +81,8 @@ export class ScriptRunner implements ScriptEngine {
   /** Of the request that runs: steps of scripts, and bytes that lists of commands handle. */
   private left = { steps: 0, bytes: 0 };
   private host: ScriptHost | undefined;
+  /** Of the script that runs, once it has called KEYS. */
+  private lists: KeyLists | undefined;
 
   /** @param table the commands that scripts may call */
   constructor(
@@ -107,8 +110,16 @@ export class ScriptRunner implements ScriptEngine {
   run(script: Script, keys: readonly KeyRequest[]): ScriptAnswer {
     const events = this.watch?.wantsEvents === true ? [] : undefined;
     this.events = events;
-    const answer = this.answerTo(script, keys);
+    this.lists = undefined;
+    const answer = this.unlessWanting(this.answerTo(script, keys));
     return events === undefined ? answer : { ...answer, events };
+  }
+
+  /** What a script has made of lists of keys that were not there does not count. */
+  private unlessWanting(answer: ScriptAnswer): ScriptAnswer {
+    const told = this.lists?.told;
+    this.lists = undefined;
+    return told === undefined ? answer : { told, isStopped: true };
   }
 
   private answerTo({ program, readsOnly }: Script, keys: readonly KeyRequest[]): ScriptAnswer {
@@ -151,7 +162,7 @@ export class ScriptRunner implements ScriptEngine {
     draft.keepLittle();
     let effects: ReturnType<LongScript['effects']> = { unchanged: [], requests: [] };
     const turns = (function* (): Generator<undefined, ScriptAnswer> {
-      const answer = yield* own.inTurns(script, requests);
+      const answer = own.unlessWanting(yield* own.inTurns(script, requests));
       if (answer.isStopped) return answer;
       effects = { requests: yield* draft.changesInTurns(KEYS_A_TURN), unchanged: draft.dependedOn };
       return fitsAnEntry(effects) ? answer : stopped('the script changes too many keys');
@@ -215,7 +226,7 @@ export class ScriptRunner implements ScriptEngine {
       const source = this.sources.get(digest);
       if (source === undefined && digest !== '') return stopped('the text of a script is not known here');
       const own = places.map((place) => keys[place]).filter((key) => key !== undefined);
-      const answer = this.runOne({ program, readsOnly: readsOnly || allRead }, own, source);
+      const answer = this.unlessWanting(this.runOne({ program, readsOnly: readsOnly || allRead }, own, source));
       bytes += answer.told.length;
       if (answer.isStopped || bytes > LIMITS.maxTransactionBytes) return stopped('the scripts are too much together');
       all.push(answer.told);
@@ -299,7 +310,13 @@ export class ScriptRunner implements ScriptEngine {
       events,
       keys: new Set(texts),
       isReadOnly: readsOnly || writesNothing,
-      scope: scope && { database: scope.database, isCluster: scope.isCluster, prefixes: scope.prefixes, isHere },
+      scope: scope && {
+        database: scope.database,
+        isCluster: scope.isCluster,
+        prefixes: scope.prefixes,
+        isHere,
+        lists: () => (this.lists ??= new KeyLists(scope, draft)),
+      },
       published: mayPublish === true ? messages : undefined,
       onBytes: (bytes, fields) => interpreter.machine.step(bytes / BYTES_A_STEP + fields * FIELD_STEPS),
     };
