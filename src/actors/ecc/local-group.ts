@@ -93,7 +93,9 @@ export class LocalGroup {
     this.recovery.upkeep();
     for (const [position, holds] of this.holds) {
       const primary = this.services[position]?.primary;
-      if (!holds.isEmpty && primary?.serving === true) holds.upkeep((tag) => primary.store.touchTag(tag));
+      if (holds.isEmpty || primary?.serving !== true) continue;
+      const { store } = primary;
+      holds.upkeep(store.cap.isLimited && store.cap.policy === 'lru' ? (tag) => store.touchTag(tag) : undefined);
     }
   }
 

@@ -120,12 +120,13 @@ export class NearHolds implements KeptCopies {
     return 'key' in request ? this.recallsOf([request]) : this.recalls.all;
   }
 
-  /** @param touch marks a key as read: those that are read most are never asked for */
-  upkeep(touch: (tag: number) => void): void {
+  /** @param touch marks a key as read: those that are read most are never asked for. Undefined: nothing is evicted by that */
+  upkeep(touch: ((tag: number) => void) | undefined): void {
     const nowMs = this.parts.scheduler.nowMs();
     if (this.parts.rules.pairsLeft <= 0) {
       for (const hold of this.holds.values()) if (hold.untilMs < nowMs) this.recallFrom(hold, ALL_KEYS);
     }
+    if (touch === undefined) return void (this.untouched = undefined);
     this.untouched ??= this.byTag.keys();
     for (let i = 0; i < TOUCHES && this.untouched !== undefined; i++) {
       const tag = this.untouched.next().value;

@@ -114,16 +114,7 @@ export class Holding {
     if (name === undefined || lease.forgetting.has(tag)) return;
     const text = value && Buffer.from(value.buffer, value.byteOffset, value.length).toString('latin1');
     const endMs = ttlMs === 0 ? undefined : atMs + ttlMs;
-    this.copies.add({
-      name,
-      text,
-      isAscii: value !== null && isAscii(value),
-      version,
-      endMs,
-      lease,
-      tag,
-      isRead: false,
-    });
+    this.copies.add({ name, text, isAscii: value !== null && isAscii(value), version, endMs, lease, tag });
   }
 
   private extend({ partition, forMs }: Term, { atMs }: Asked): Lease {

@@ -73,12 +73,16 @@ export class NearCache {
 
   /** What the key has at this moment, if that is known here. The clock is read each time: the process may have been stopped since the last. */
   find(key: Key): Copy | undefined {
-    const name = nameOf(key);
-    this.readAtMs = nowMs();
-    const copy = this.isWritten(name) ? undefined : this.copies.find(name, this.readAtMs);
+    const copy = this.findAgain(nameOf(key));
     if (copy === undefined) this.counts.misses++;
     else this.counts.hits++;
     return copy;
+  }
+
+  /** The same for a read that has been counted. */
+  findAgain(name: string): Copy | undefined {
+    this.readAtMs = nowMs();
+    return this.isWritten(name) ? undefined : this.copies.find(name, this.readAtMs);
   }
 
   /** What the answer waits for after a hit, if anything. A loop of reads that are all near would else never let a socket be read. */
@@ -95,13 +99,14 @@ export class NearCache {
     return this.readAtMs - this.turn.sinceMs < TURN_MS ? undefined : this.turn.next;
   }
 
-  /** Asks the primary for a value to keep. False: it is not asked. Else `onFound` is called once, within LONGEST_NEAR_MS. */
-  fetch(key: Uint8Array, onFound: OnFound): boolean {
+  /**
+   * Asks the primary for a value to keep. False: it is not asked. Else `onFound` is called once, within LONGEST_NEAR_MS.
+   * @param name of the bytes: the program's own string may be a slice that keeps a large one alive
+   */
+  fetch(name: string, key: Uint8Array, onFound: OnFound): boolean {
     const address = this.parts.primaryOf(key);
     const node = address === undefined ? undefined : this.linkTo(address);
     if (node?.link.isReady !== true || node.holding.owesSinceMs < this.readAtMs - PATIENCE_MS) return false;
-    // Made anew: the program's own string may be a slice that keeps a large one alive.
-    const name = nameOf(key);
     if (this.isWritten(name)) return false;
     node.holding.read(name, key, onFound);
     this.timer ??= setTimeout(() => this.renew(), RENEW_MS);
@@ -129,7 +134,8 @@ export class NearCache {
     return [...this.nodes.values()].filter((node) => typeof node === 'object');
   }
 
-  private isWritten(name: string): boolean {
+  /** Whether a write of this client is under way that may concern it. */
+  isWritten(name: string): boolean {
     return this.writing.size > 0 && (this.writing.has(name) || this.writing.has(EVERY_NAME));
   }
 
@@ -172,9 +178,10 @@ export class NearCache {
 }
 
 /** The same for a text and its bytes. Bytes that are no text begin with half a surrogate pair, as no key may. */
-function nameOf(key: Key): string {
+export function nameOf(key: Key): string {
+  if (typeof key === 'string') return key;
   // From JavaScript anything may come: it is not found, and refused with its request.
-  if (typeof key === 'string' || !(key instanceof Uint8Array)) return key;
+  if (!(key instanceof Uint8Array)) return EVERY_NAME;
   const bytes = Buffer.from(key.buffer, key.byteOffset, key.length);
   return isUtf8(bytes) ? bytes.toString() : `\ud800${bytes.toString('latin1')}`;
 }

@@ -7,7 +7,7 @@ import { checkCallOptions } from '../option-names.js';
 import { type CallOptions, checkTimeout, encodeKey, type Key } from '../options.js';
 import type { Requester } from '../requester.js';
 import type { Copy } from './copies.js';
-import { LONGEST_NEAR_MS, NearCache } from './near-cache.js';
+import { LONGEST_NEAR_MS, nameOf, NearCache } from './near-cache.js';
 
 /** Makes an answer of what a key has. @param value undefined: it does not exist */
 export type Shape<V, Answer> = (value: V | undefined, version: number) => Answer;
@@ -22,9 +22,13 @@ export interface NearReadsParts<V> {
   readonly ofText: ((text: string) => V) | undefined;
 }
 
+type Follower = (found: Found | Promise<Found>) => void;
+
 export class NearReads<V> {
   readonly cache: NearCache;
   private readonly parts: NearReadsParts<V>;
+  /** By the names of keys that are being fetched: reads that wait for that. When a hot key has changed, all miss it at once. */
+  private readonly followers = new Map<string, Follower[]>();
 
   constructor(parts: NearReadsParts<V>) {
     const { requester, maxBytes, dialer } = parts;
@@ -47,13 +51,21 @@ export class NearReads<V> {
     isOptional = false,
   ): Answer | Promise<Answer> {
     const copy = options === undefined || isWanted(options) ? this.cache.find(key) : undefined;
-    if (copy === undefined) {
-      return this.fetch(encodeKey(key), options ?? {}, isOptional).then(({ value, version }) => {
-        return shape(value === null ? undefined : this.parts.decode(value), version);
-      });
-    }
+    if (copy === undefined) return this.readFar(key, options, shape, isOptional);
     const answer = shape(this.valueOf(copy), copy.version);
-    return this.cache.nextTurnIfDue()?.then(() => answer) ?? answer;
+    const turn = this.cache.nextTurnIfDue();
+    return turn === undefined ? answer : after(turn, answer);
+  }
+
+  private readFar<Answer>(
+    key: Key,
+    options: CallOptions | undefined,
+    shape: Shape<V, Answer>,
+    isOptional: boolean,
+  ): Promise<Answer> {
+    return this.fetch(encodeKey(key), options, isOptional).then(({ value, version }) => {
+      return shape(value === null ? undefined : this.parts.decode(value), version);
+    });
   }
 
   private valueOf({ text, isAscii }: Copy): V | undefined {
@@ -62,12 +74,19 @@ export class NearReads<V> {
     return isAscii && ofText !== undefined ? ofText(text) : decode(Buffer.from(text, 'latin1'));
   }
 
-  private fetch(key: Uint8Array, options: CallOptions, isOptional: boolean): Promise<Found> {
+  private fetch(key: Uint8Array, options: CallOptions | undefined, isOptional: boolean): Promise<Found> {
     const { requester } = this.parts;
     const request = { type: 'get', key } as const;
-    const timeoutMs = requester.check(request, options);
+    const timeoutMs = requester.check(request, options ?? {});
+    const name = nameOf(key);
+    const isPlain = options === undefined && !isOptional && !this.cache.isWritten(name);
+    const others = isPlain ? this.followers.get(name) : undefined;
+    if (others !== undefined) return new Promise((resolve) => others.push(resolve));
+    if (isPlain) this.followers.set(name, []);
     const endMs = nowMs() + timeoutMs;
-    const { signal } = options;
+    const signal = options?.signal;
+    const ask = (): Promise<Found> =>
+      requester.execute(request, { signal, timeoutMs: Math.max(1, Math.min(timeoutMs, endMs - nowMs())) });
     return new Promise((resolve) => {
       let isOver = false;
       const onFound = (found?: Found): void => {
@@ -75,17 +94,47 @@ export class NearReads<V> {
         isOver = true;
         forgetSignal?.();
         if (timer !== undefined) clearTimeout(timer);
-        if (found !== undefined) resolve({ value: found.value && Buffer.from(found.value), version: found.version });
+        const followers = isPlain ? this.takeFollowers(name) : [];
+        if (found !== undefined) resolve(ownOf(found));
         else if (isOptional) resolve({ value: null, version: 0 });
-        else
-          resolve(requester.execute(request, { signal, timeoutMs: Math.max(1, Math.min(timeoutMs, endMs - nowMs())) }));
+        else if (isPlain) followers.push(resolve);
+        else resolve(ask());
+        if (followers.length > 0) this.answer(followers, name, ask);
       };
       const forgetSignal = signal && onAbort(signal, () => onFound());
       // Half of a short time is left for the usual way.
       const timer = timeoutMs < 2 * LONGEST_NEAR_MS ? setTimeout(() => onFound(), timeoutMs / 2) : undefined;
-      if (signal?.aborted === true || !this.cache.fetch(key, onFound)) onFound();
+      if (signal?.aborted === true || !this.cache.fetch(name, key, onFound)) onFound();
     });
   }
+
+  private takeFollowers(name: string): Follower[] {
+    const followers = this.followers.get(name) ?? [];
+    this.followers.delete(name);
+    return followers;
+  }
+
+  /** What was fetched may be older than they are. A copy is not while it may be believed, nor is the answer to a request that leaves now. */
+  private answer(followers: readonly Follower[], name: string, ask: () => Promise<Found>): void {
+    const copy = this.cache.findAgain(name);
+    if (copy === undefined) {
+      const asked = ask();
+      for (const follower of followers) follower(followers.length === 1 ? asked : asked.then(ownOf));
+    } else {
+      const { text, version } = copy;
+      for (const follower of followers)
+        follower({ value: text === null ? null : Buffer.from(text, 'latin1'), version });
+    }
+  }
+}
+
+function ownOf({ value, version }: Found): Found {
+  return { value: value && Buffer.from(value), version };
+}
+
+/** Apart, so that a hit makes no function. */
+function after<Answer>(turn: Promise<void>, answer: Answer): Promise<Answer> {
+  return turn.then(() => answer);
 }
 
 /** Options are refused, and a read is given up, whether its key is near or not. */

@@ -55,6 +55,25 @@ export function testNearCache(cluster: () => ProcessCluster, mode: Mode): void {
     expect(() => connect({ nearCache: 'much' })).toThrow('a size like');
   });
 
+  test('many who read a key that keeps changing see nothing older than what was answered, each in bytes of his own', async () => {
+    const [reader, writer] = [connect({ nearCache: '1mb', codec: bufferCodec }), connect()];
+    let answered = await writer.increment('busy');
+    await near(reader, () => reader.get('busy'));
+    const read = async (): Promise<void> => {
+      while (answered < 200) {
+        const least = answered;
+        const value = await reader.get('busy');
+        if (!(Number(value) >= least)) expect.unreachable(`${String(value)} was read after ${least}`);
+        value?.fill(0);
+      }
+    };
+    const write = async (): Promise<void> => {
+      while (answered < 200) answered = await writer.increment('busy');
+    };
+    await Promise.all([write(), ...Array.from({ length: 20 }, read)]);
+    expect(Number(await reader.get('busy'))).toBe(200);
+  });
+
   test('a loop of reads gives the event loop its turns', async () => {
     const client = connect({ nearCache: '1mb' });
     await near(client, () => client.get('hot'));
