@@ -309,10 +309,7 @@ class ImageReader {
     if (!isIn) throw new MalformedBytes('a sealed segment is not what it says of itself');
     if (reader.uint8() === 0 || length === 0) return;
     const { number, checksum } = facts;
-    this.blocks.push(() => {
-      const bytes = this.scratch.subarray(0, length);
-      if (this.readBlock(bytes, checksum)) store.restoreBytes(number, bytes);
-    });
+    this.blocks.push(() => store.readBytes(number, (bytes) => this.readBlock(bytes, checksum)));
   }
 
   private readContents(): void {

@@ -293,6 +293,15 @@ export class PartitionStore implements LocationCommands {
   /** Gives the bytes of a segment back that were dropped. Copies `bytes`, which have to match its checksum. */
   restoreBytes(number: number, bytes: Uint8Array): void {
     this.table.restoreBytes(number, bytes);
+    this.onBytesBack(number);
+  }
+
+  /** As SegmentTable's. */
+  readBytes(number: number, read: (target: Uint8Array) => boolean): void {
+    if (this.table.readBytes(number, read)) this.onBytesBack(number);
+  }
+
+  private onBytesBack(number: number): void {
     const dueMs = this.flushedIn.has(number) ? 0 : this.table.get(number).soonestExpiryMs;
     this.nothingDueBeforeMs = Math.min(this.nothingDueBeforeMs, dueMs);
   }

@@ -339,6 +339,14 @@ export class SegmentTable {
     assert(hashBytes(segment.bytes, segment.length, 0) === segment.checksum, 'restored bytes match the checksum');
   }
 
+  /** The same by `read`, which holds them against the checksum itself. False if they were not to be had. */
+  readBytes(number: number, read: (target: Uint8Array) => boolean): boolean {
+    const segment = this.get(number);
+    this.recharge(segment, () => segment.fillBy(segment.length, read));
+    if (segment.isRaw) this.droppedTotal--;
+    return segment.isRaw;
+  }
+
   /** Rebuilds one segment of another replica. Copies its bytes. */
   restore(image: SegmentImage): Segment {
     const { bytes } = image;

@@ -122,6 +122,17 @@ export class Segment {
     if (bytes.length > 0) this.moveTo(this.pool.allocate(this.blockBytesFor(bytes.length)), bytes);
   }
 
+  /** The same without a copy: `read` puts `length` bytes where they stay. False, and nothing done, if it says so. */
+  fillBy(length: number, read: (target: Uint8Array) => boolean): boolean {
+    assert(length <= this.sizeBytes && this.block === undefined, 'what a segment is filled with fits its size');
+    const block = this.pool.allocate(this.blockBytesFor(length));
+    clearBlock(block, length);
+    const isRead = read(block.bytes.subarray(0, length));
+    if (isRead) this.take(block);
+    else this.pool.free(block);
+    return isRead;
+  }
+
   /** Gives a segment that is new, and whose `length` bytes are elsewhere, its bits: those that it has after `dropBytes`. */
   reserveBits(length: number): void {
     assert(length <= this.sizeBytes && this.block === undefined, 'a segment whose bytes are elsewhere fits its size');
@@ -206,6 +217,10 @@ export class Segment {
   private moveTo(block: Block, content = this.bytes.subarray(0, this.length)): void {
     clearBlock(block, content.length);
     block.bytes.set(content);
+    this.take(block);
+  }
+
+  private take(block: Block): void {
     if (this.block !== undefined) this.pool.free(this.block);
     this.block = block;
     this.bytes = block.bytes;
