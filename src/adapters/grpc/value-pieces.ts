@@ -36,7 +36,9 @@ export class OutgoingValues {
 
   /** Takes over `value`, which has at least one byte and is released by `drop`. */
   announce(id: number, value: PinnedValue): void {
-    this.announced.set(id, value);
+    // A collection may have buckets without fields, and no piece is empty.
+    const parts = value.parts.filter(({ length }) => length > 0);
+    this.announced.set(id, { parts, bytes: value.bytes, release: () => value.release() });
   }
 
   /** The other end takes it. Without effect for one that has been dropped. */
