@@ -77,7 +77,10 @@ unshare --net --mount --propagation private bash -euo pipefail -c '
   [ "$(run n3 kv get fruit)" = cherry ] || fail "the command for starting was given again, and the value is gone"
   mkdir -p deploy
   sed "s/^  DCACHE_MODE: ecc/&\n  DCACHE_MAX_MEMORY: 512mb/" "$clone/deploy/compose.ecc.yaml" > deploy/changed.yaml
-  podman-compose -f "$PWD/deploy/changed.yaml" up --detach > up.log 2>&1
+  # As Docker does after a change: all are stopped side by side, and made anew. podman-compose notices no change by itself.
+  for n in 1 2 3 4 5; do podman stop --time 60 "deploy_n${n}_1" > /dev/null & done
+  wait
+  podman-compose -f "$PWD/deploy/changed.yaml" up --detach --force-recreate > up.log 2>&1
   for n in 1 2 3 4 5; do ready $n; done
   [ "$(podman exec deploy_n1_1 printenv DCACHE_MAX_MEMORY)" = 512mb ] || fail "a change of the file has not come in"
   [ "$(run n3 kv get fruit)" = cherry ] || fail "all containers were made anew, and the value is gone"
