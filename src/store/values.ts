@@ -486,13 +486,14 @@ export class StoredEntry {
       return { parts: [value], bytes: value.length, release: () => undefined };
     }
     const parts: Uint8Array[] = [];
-    const unpins: (() => void)[] = [];
+    const segments = new Set<number>();
     const keep = (location: number): void => {
       parts.push(this.store.found.value());
-      unpins.push(this.store.table.get(segmentOf(location)).pin());
+      segments.add(segmentOf(location));
     };
     if (isHead(this.record.kind)) this.values.eachFragment(this.record, keep);
     else keep(this.location);
+    const unpins = Array.from(segments, (number) => this.store.table.get(number).pin());
     this.reread();
     const { valueBytes: bytes } = this;
     return {

@@ -181,3 +181,9 @@ export function roleOf({ flags }: Pick<Command, 'flags'>): Role | undefined {
   if (flags.includes('admin')) return 'admin';
   return flags.includes('write') ? 'write' : 'read';
 }
+
+/** Whether it can be carried out by asking for one key after the other: it only reads, or all that it writes is one new collection. */
+export function goesOneByOne(command: Command | undefined): boolean {
+  if (command?.course === undefined) return false;
+  return !command.flags.includes('write') || command.name === 'sort' || /^[sz]\w+store$/.test(command.name);
+}

@@ -26,7 +26,8 @@ import { ask, type Plan } from './plan.js';
 import { carryOut, toCommand, type CommandRow } from './planned-command.js';
 import { joined } from './large-replies.js';
 import type { RedisClient } from './redis-client.js';
-import { finished, OK, type Pieces, type Reply } from './replies.js';
+import { finished, Pace } from './pacing.js';
+import { OK, type Pieces, type Reply } from './replies.js';
 
 /** What takes more than a millisecond or so. */
 const LARGE_BYTES = 256 * 1024;
@@ -93,13 +94,7 @@ const restore = (args: readonly Buffer[]): Plan => restoring(targetOf(args), fin
 function restoreInPieces(client: RedisClient, args: readonly Buffer[]): Promise<Reply> {
   const target = targetOf(args);
   return client.requests.change(arg(args, 0), async (askNow) => {
-    const pieces = valueIn(arg(args, 2));
-    let next = pieces.next();
-    while (next.done !== true) {
-      await new Promise((resolve) => setImmediate(resolve));
-      next = pieces.next();
-    }
-    const dumped = next.value;
+    const dumped = await new Pace().through(valueIn(arg(args, 2)));
     if (dumped.of === undefined) return carryOut({ execute: askNow }, restoring(target, dumped));
     const { key, lifetime } = target;
     return (await putCollection(askNow, key, { ...dumped, lifetime }, unchangedFor(target))) === undefined

@@ -4,6 +4,7 @@
  *   dump   := type(1 byte) value version(2 bytes) checksum(8 bytes)                                              (little-endian)
  *   value  := string | count(length) element* | list(string)          by its type. An element: string, of a hash two, of a sorted set string and score
  */
+import { ByteWriter } from '../../base/byte-writer.js';
 import { EMPTY_BYTES, toLatin1 } from '../../base/bytes.js';
 import { LIMITS } from '../../base/limits.js';
 import { type Field, FieldCursor } from '../../store/hashes/fields.js';
@@ -25,7 +26,7 @@ import {
   writeLength,
 } from './dump-strings.js';
 import { itemsOfIntset, itemsOfListpack, itemsOfZiplist } from './packed-lists.js';
-import { finished } from './replies.js';
+import { finished, forEachPaced, ITEMS_A_PIECE, mapPaced, type Paced } from './pacing.js';
 
 export { DumpError };
 
@@ -126,14 +127,14 @@ function* writeHash(fields: Uint8Array): Generator<undefined, Buffer, undefined>
 /** Scores as Redis wrote them in the first place: every version reads them. */
 function* writeElements(of: Exclude<Collection, 'hash'>, fields: Uint8Array): Generator<undefined, Buffer, undefined> {
   if (of === 'stream') return Buffer.concat([...(yield* writeStream(fields)), new Uint8Array(FOOTER_BYTES)]);
-  const elements = elementsIn(of, fields);
-  const parts = [Uint8Array.of(TYPE[of]), lengthBytes(elements.length)];
-  for (const [i, { bytes, score }] of elements.entries()) {
-    parts.push(lengthBytes(bytes.length), bytes);
-    if (score !== undefined) parts.push(scoreText(score));
-    if (i % FIELDS_A_PIECE === 0) yield;
-  }
-  return Buffer.concat([...parts, new Uint8Array(FOOTER_BYTES)]);
+  const elements = yield* elementsIn(of, fields);
+  const writer = new ByteWriter().uint8(TYPE[of]).raw(lengthBytes(elements.length));
+  yield* forEachPaced(elements, ({ bytes, score }) => {
+    writer.raw(lengthBytes(bytes.length)).raw(bytes);
+    if (score !== undefined) writer.raw(scoreText(score));
+  });
+  const dump = writer.skip(FOOTER_BYTES).finishView();
+  return Buffer.from(dump.buffer, 0, dump.length);
 }
 
 function scoreText(score: number): Buffer {
@@ -147,7 +148,7 @@ export function decodeDump(dump: Buffer, mostBytes?: number): DumpedValue {
   return finished(decodeInPieces(dump, mostBytes));
 }
 
-/** A string of any length is read a piece at a time. @throws DumpError */
+/** A piece at a time. @throws DumpError */
 export function* decodeInPieces(
   dump: Buffer,
   mostBytes: number = LIMITS.maxValueBytes,
@@ -165,92 +166,104 @@ export function* decodeInPieces(
       return { of: undefined, value: string instanceof Uint8Array ? string : yield* unpack(string) };
     }
     case TYPE.hash:
-      return { of: 'hash', fields: fieldsOf(body.strings(2 * body.length())) };
+      return { of: 'hash', fields: yield* fieldsOf(yield* stringsIn(body, 2 * body.length())) };
     case TYPE['hash as listpack']:
-      return { of: 'hash', fields: fieldsOf(inList(body.last(), itemsOfListpack)) };
+      return { of: 'hash', fields: yield* fieldsOf(inList(body.last(), itemsOfListpack)) };
     case TYPE['hash as ziplist']:
-      return { of: 'hash', fields: fieldsOf(inList(body.last(), itemsOfZiplist)) };
+      return { of: 'hash', fields: yield* fieldsOf(inList(body.last(), itemsOfZiplist)) };
     case TYPE.set:
-      return collectionOf('set', body.strings(body.length()));
+      return yield* collectionOf('set', yield* stringsIn(body, body.length()));
     case TYPE['set as intset']:
-      return collectionOf('set', inList(body.last(), itemsOfIntset));
+      return yield* collectionOf('set', inList(body.last(), itemsOfIntset));
     case TYPE['set as listpack']:
-      return collectionOf('set', inList(body.last(), itemsOfListpack));
+      return yield* collectionOf('set', inList(body.last(), itemsOfListpack));
     case TYPE.zset:
-      return scoredIn(body, () => body.scoreInText());
+      return yield* scoredIn(body, () => body.scoreInText());
     case TYPE['zset with doubles']:
-      return scoredIn(body, () => body.double());
+      return yield* scoredIn(body, () => body.double());
     case TYPE['zset as ziplist']:
-      return scoredOf(inList(body.last(), itemsOfZiplist));
+      return yield* scoredOf(inList(body.last(), itemsOfZiplist));
     case TYPE['zset as listpack']:
-      return scoredOf(inList(body.last(), itemsOfListpack));
+      return yield* scoredOf(inList(body.last(), itemsOfListpack));
     case TYPE.list:
-      return collectionOf('list', body.strings(body.length()));
+      return yield* collectionOf('list', yield* stringsIn(body, body.length()));
     case TYPE['list of ziplists']: {
-      const parts = body.strings(body.length());
-      return collectionOf(
+      const parts = yield* stringsIn(body, body.length());
+      return yield* collectionOf(
         'list',
         parts.flatMap((part) => inList(part, itemsOfZiplist)),
       );
     }
     case TYPE['list of listpacks']:
-      return collectionOf('list', elementsOfParts(body));
+      return yield* collectionOf('list', yield* elementsOfParts(body));
     case STREAM_TYPES.first:
     case STREAM_TYPES.withCounts:
     case STREAM_TYPES.withActivity:
-      return { of: 'stream', fields: readStream(body, dump[0]) };
+      return { of: 'stream', fields: yield* readStream(body, dump[0]) };
     default:
       throw new DumpError('ERR only strings, hashes, sets, sorted sets, lists and streams can be restored');
   }
 }
 
+/** The last things in it. */
+function* stringsIn(body: DumpReader, count: number): Paced<readonly Uint8Array[]> {
+  const strings: Uint8Array[] = [];
+  while (strings.length < count) if (strings.push(body.string()) % ITEMS_A_PIECE === 0) yield;
+  body.mustEnd();
+  return strings;
+}
+
 /** Each part says whether it is one large element or a packed list of some. */
-function elementsOfParts(body: DumpReader): readonly Uint8Array[] {
+function* elementsOfParts(body: DumpReader): Paced<readonly Uint8Array[]> {
   const elements: Uint8Array[] = [];
   for (let left = body.length(); left > 0; left--) {
     const isOne = body.length() === 1;
     const part = body.string();
-    for (const element of isOne ? [part] : inList(part, itemsOfListpack)) elements.push(element);
+    for (const element of isOne ? [part] : inList(part, itemsOfListpack)) {
+      if (elements.push(element) % ITEMS_A_PIECE === 0) yield;
+    }
   }
   body.mustEnd();
   return elements;
 }
 
-function collectionOf(of: 'set' | 'list' | 'zset', elements: readonly (Uint8Array | Element)[]): DumpedValue {
-  if (elements.length === 0) throw badFormat();
-  return {
-    of,
-    fields: fieldsOfNew(
-      of,
-      elements.map((each) => (each instanceof Uint8Array ? { bytes: each } : each)),
-    ),
-  };
+function* collectionOf(of: 'set' | 'list' | 'zset', items: readonly (Uint8Array | Element)[]): Paced<DumpedValue> {
+  if (items.length === 0) throw badFormat();
+  const elements = yield* mapPaced(items, (each) => (each instanceof Uint8Array ? { bytes: each } : each));
+  return { of, fields: yield* fieldsOfNew(of, elements) };
 }
 
-function scoredIn(body: DumpReader, scoreOf: () => number): DumpedValue {
+function* scoredIn(body: DumpReader, scoreOf: () => number): Paced<DumpedValue> {
   const elements: Element[] = [];
-  for (let left = body.length(); left > 0; left--) elements.push({ bytes: body.string(), score: scoreOf() });
+  for (let left = body.length(); left > 0; left--) {
+    if (elements.push({ bytes: body.string(), score: scoreOf() }) % ITEMS_A_PIECE === 0) yield;
+  }
   body.mustEnd();
-  return sortedSetOf(elements);
+  return yield* sortedSetOf(elements);
 }
 
 /** Each member once: else the order would have some that nobody finds. */
-function sortedSetOf(elements: readonly Element[]): DumpedValue {
-  if (new Set(elements.map(({ bytes }) => toLatin1(bytes))).size < elements.length) throw badFormat();
-  return collectionOf('zset', elements);
+function* sortedSetOf(elements: readonly Element[]): Paced<DumpedValue> {
+  const members = new Set<string>();
+  yield* forEachPaced(elements, ({ bytes }) => members.add(toLatin1(bytes)));
+  if (members.size < elements.length) throw badFormat();
+  return yield* collectionOf('zset', elements);
 }
 
 /** Members, each with its score behind it. */
-function scoredOf(items: readonly Uint8Array[]): DumpedValue {
-  return sortedSetOf(fieldsOf(items).map(({ name, value }) => ({ bytes: name, score: scoreIn(value) })));
+function* scoredOf(items: readonly Uint8Array[]): Paced<DumpedValue> {
+  const pairs = yield* fieldsOf(items);
+  return yield* sortedSetOf(yield* mapPaced(pairs, ({ name, value }) => ({ bytes: name, score: scoreIn(value) })));
 }
 
-function fieldsOf(items: readonly Uint8Array[]): readonly Field[] {
+function* fieldsOf(items: readonly Uint8Array[]): Paced<readonly Field[]> {
   if (items.length === 0 || items.length % 2 !== 0) throw badFormat();
-  return Array.from({ length: items.length / 2 }, (_, i) => ({
-    name: items[2 * i] ?? EMPTY_BYTES,
-    value: items[2 * i + 1] ?? EMPTY_BYTES,
-  }));
+  const fields: Field[] = [];
+  for (let at = 0; at < items.length; at += 2) {
+    if (fields.push({ name: items[at] ?? EMPTY_BYTES, value: items[at + 1] ?? EMPTY_BYTES }) % ITEMS_A_PIECE === 0)
+      yield;
+  }
+  return fields;
 }
 
 /**

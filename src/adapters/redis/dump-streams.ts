@@ -8,7 +8,7 @@
  *   consumer := name(string) seen-time [active-time] count raw name*
  */
 import { EMPTY_BYTES, toLatin1 } from '../../base/bytes.js';
-import { type Field, fieldsIn } from '../../store/hashes/fields.js';
+import type { Field } from '../../store/hashes/fields.js';
 import type { Steps } from './collections/collection-draft.js';
 import { fieldsMadeBy, readerOf } from './collections/in-hand.js';
 import { type Entry, Stream } from './collections/stream.js';
@@ -16,6 +16,7 @@ import type { Group } from './collections/stream-group.js';
 import { idBytes, idIn, idOf, MAX_HALF, MAX_ID, msOf } from './collections/stream-id.js';
 import { entriesUpTo } from './collections/stream-read.js';
 import { badFormat, type DumpReader, inList, lengthBytes } from './dump-strings.js';
+import { ITEMS_A_PIECE, type Paced } from './pacing.js';
 import { encodeListpack, itemsOfListpack } from './packed-lists.js';
 
 /** Of Redis 5, 7.0 and 7.2. */
@@ -31,25 +32,21 @@ const HAS_FIELDS_OF_NODE = 2n;
 
 /** The parts of its dump from the type on, made a piece at a time. @param fields as fields.ts has them */
 export function* writeStream(fields: Uint8Array): Generator<undefined, readonly Uint8Array[], undefined> {
-  const read = readerOf(fieldsIn(fields));
-  const stream = read(() => Stream.open(EMPTY_BYTES));
+  const read = yield* readerOf(fields);
+  const stream = yield* read(() => Stream.open(EMPTY_BYTES));
   const nodes = Math.ceil(stream.length / ENTRIES_A_NODE);
   const parts = [Uint8Array.of(STREAM_TYPES.withCounts), lengthBytes(nodes)];
   for (let node = 1, from = 0n; node <= nodes; node++) {
-    const entries = read(() => stream.range(from, MAX_ID, ENTRIES_A_NODE));
+    const entries = yield* read(() => stream.range(from, MAX_ID, ENTRIES_A_NODE));
     parts.push(...nodeOf(entries));
     from = (entries.at(-1)?.id ?? MAX_ID) + 1n;
     if (node % NODES_A_PIECE === 0) yield;
   }
-  const names = [stream.lastId, read(() => stream.firstId()), stream.deletedId].flatMap(nameOf);
+  const names = [stream.lastId, yield* read(() => stream.firstId()), stream.deletedId].flatMap(nameOf);
   parts.push(lengthBytes(stream.length), ...names, longOf(BigInt(stream.added)), lengthBytes(stream.groupNames.length));
   for (const name of stream.groupNames) {
-    const group = read(() => stream.group(name));
-    if (group !== undefined)
-      parts.push(
-        ...stringOf(name),
-        read(() => bytesOfGroup(group)),
-      );
+    const group = yield* read(() => stream.group(name));
+    if (group !== undefined) parts.push(...stringOf(name), yield* read(() => bytesOfGroup(group)));
   }
   return parts;
 }
@@ -101,13 +98,14 @@ function timeOf(ms: number): Uint8Array {
 }
 
 /** Its fields as the store has them. @throws DumpError */
-export function readStream(body: DumpReader, type: number): readonly Field[] {
+export function readStream(body: DumpReader, type: number): Paced<readonly Field[]> {
   return fieldsMadeBy(function* () {
     const stream = yield* Stream.open(EMPTY_BYTES);
     for (let nodes = body.length(); nodes > 0; nodes--) {
       for (const entry of entriesIn(body.string(), inList(body.string(), itemsOfListpack))) {
         if (entry.id <= stream.lastId) throw badFormat();
         yield* stream.add(entry);
+        if (stream.length % ITEMS_A_PIECE === 0) yield;
       }
     }
     const [length, lastId] = [body.length(), readName(body)];

@@ -7,7 +7,7 @@
 import { EMPTY_BYTES } from '../../base/bytes.js';
 import { parseDouble } from './doubles.js';
 import { BrokenList, type itemsOfListpack } from './packed-lists.js';
-import { finished } from './replies.js';
+import { finished } from './pacing.js';
 
 /** What is wrong with a dump; the message goes to the client. */
 export class DumpError extends Error {}
@@ -88,14 +88,6 @@ export class DumpReader {
       return { input: this.take(packedBytes), length };
     }
     return this.take(this.length());
-  }
-
-  /** Nothing is behind them. */
-  strings(count: number): readonly Uint8Array[] {
-    const strings: Uint8Array[] = [];
-    for (let left = count; left > 0; left--) strings.push(this.string());
-    this.mustEnd();
-    return strings;
   }
 
   scoreInText(): number {

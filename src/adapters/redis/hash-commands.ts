@@ -9,6 +9,7 @@ import { arg, CommandError, int64, randomCount, wrongType, type Command, type Co
 import { courseCommand, runCourse } from './collections/collection-command.js';
 import { pickedAmong, randomFields } from './collections/random-fields.js';
 import { scanFields } from './collections/scan-fields.js';
+import { finished } from './pacing.js';
 import { ask, type Course, type Plan } from './plan.js';
 import { carryOut, toCommand, type CommandRow } from './planned-command.js';
 import type { KvAnswer } from '../../service/ask.js';
@@ -93,7 +94,7 @@ function* random(args: readonly Buffer[]): Course {
 /** As nodes of release 0.2.0 can be asked. */
 function randomOfAll(args: readonly Buffer[]): Plan {
   const [count, tell] = randomQuery(args);
-  return getAll(args, (fields) => tell(pickedAmong([...fields], count)));
+  return getAll(args, (fields) => tell(finished(pickedAmong([...fields], count))));
 }
 
 const length = (args: readonly Buffer[]): Plan =>

@@ -5,9 +5,11 @@
 import { FieldCursor } from '../../store/hashes/fields.js';
 import { copyBytes } from '../../store/record.js';
 import type { PinnedValue } from '../../store/requests.js';
-import { finished, type Pieces, type Reply } from './replies.js';
+import { finished, ITEMS_A_PIECE, type Paced } from './pacing.js';
+import { isList, type Pieces, type Protocol, type Reply, writtenReply } from './replies.js';
 
-export type FieldPart = 'names' | 'values' | 'both';
+/** `members`: the names, as a set. */
+export type FieldPart = 'names' | 'members' | 'values' | 'both';
 
 /** What takes more than a millisecond or so. */
 const LARGE_BYTES = 256 * 1024;
@@ -61,7 +63,7 @@ export function repliedFields(
 }
 
 /** The value in memory of its own, copied a piece at a time; what it was kept in is let go of. */
-export function* joined(value: PinnedValue): Generator<undefined, Uint8Array, undefined> {
+export function* joined(value: PinnedValue): Paced<Uint8Array> {
   const whole = new Uint8Array(value.bytes);
   let at = 0;
   let copiedBytes = 0;
@@ -92,13 +94,39 @@ function* partOf(fields: Uint8Array, part: FieldPart): Pieces {
     let at = 0;
     while (piece.next()) {
       if (part !== 'values') at = writeBulk(block, at, piece.name);
-      if (part !== 'names') at = writeBulk(block, at, piece.value);
+      if (part === 'values' || part === 'both') at = writeBulk(block, at, piece.value);
     }
     blocks.push(block.subarray(0, at));
     count += part === 'both' ? 2 * inPiece : inPiece;
     yield;
   }
-  return { type: 'bulks', of: part === 'both' ? 'map' : 'array', count, parts: blocks };
+  return { type: 'bulks', of: part === 'both' ? 'map' : part === 'members' ? 'set' : 'array', count, parts: blocks };
+}
+
+/** As it is sent, if it is a list of very many items; else it stays as it is. Nothing in it is pinned. */
+export function* writtenInPieces(reply: Reply, protocol: Protocol): Paced<Reply> {
+  const isOther = typeof reply !== 'object' || reply === null || reply instanceof Uint8Array;
+  if (isOther) return reply;
+  if (isList(reply))
+    return reply.length <= ITEMS_A_PIECE ? reply : yield* itemsBehind(`*${reply.length}`, reply, protocol);
+  if (reply.type === 'set' && reply.items.length > ITEMS_A_PIECE) {
+    return yield* itemsBehind(`${protocol === 3 ? '~' : '*'}${reply.items.length}`, reply.items, protocol);
+  }
+  if (reply.type !== 'pairs' || reply.entries.length <= ITEMS_A_PIECE) return reply;
+  const { entries } = reply;
+  return yield* itemsBehind(`*${(protocol === 3 ? 1 : 2) * entries.length}`, entries, protocol, protocol === 2);
+}
+
+/** @param isFlat the items of each item stand in its place */
+function* itemsBehind(head: string, items: readonly Reply[], protocol: Protocol, isFlat = false): Paced<Reply> {
+  const parts: Uint8Array[] = [Buffer.from(`${head}\r\n`)];
+  for (let at = 0; at < items.length; at += ITEMS_A_PIECE) {
+    const some = items.slice(at, at + ITEMS_A_PIECE);
+    const replies = isFlat ? some.flatMap((item) => (isList(item) ? item : [item])) : some;
+    parts.push(writtenReply({ type: 'several', replies }, protocol));
+    yield;
+  }
+  return { type: 'several', replies: parts.map((bytes) => ({ type: 'written', bytes })) };
 }
 
 /** @returns where it ends */

@@ -3,9 +3,10 @@ import type { Collection } from '../../store/collection.js';
 import { FieldCursor } from '../../store/hashes/fields.js';
 import { readAll } from './collections/set-commands.js';
 import { SortedSet } from './collections/sorted-set.js';
+import { oneByOne } from './collections/one-by-one.js';
 import { arg, type Command, CommandError, MAX_INT64, word } from './command.js';
 import { helpOf } from './command-rows.js';
-import { asked, type Course, type KeyAnswer } from './plan.js';
+import { asked, type Course } from './plan.js';
 import { toCommand } from './planned-command.js';
 import type { RedisClient } from './redis-client.js';
 import type { Reply } from './replies.js';
@@ -88,13 +89,8 @@ function* hashEncodingOf(key: Uint8Array, valueBytes: number, fieldCount: number
   return 'listpack';
 }
 
-function run({ requests }: RedisClient, args: readonly Buffer[]): Promise<Reply> {
-  return requests.change(args[1] ?? arg(args, 0), async (ask) => {
-    const course = look(args);
-    let next = course.next();
-    while (next.done !== true) next = course.next((await ask(next.value)) as KeyAnswer);
-    return next.value;
-  });
+function run({ requests, protocol }: RedisClient, args: readonly Buffer[]): Promise<Reply> {
+  return requests.change(args[1] ?? arg(args, 0), (ask) => oneByOne(ask, look(args), protocol));
 }
 
 export const OBJECT_COMMAND: Command = toCommand('generic', {

@@ -9,7 +9,8 @@ import type { Reply } from './replies.js';
 export type KeyAnswer = Exclude<KeyReply, { readonly type: 'rejected' }>;
 type AnswerTo<Type extends KeyRequest['type']> = Extract<KeyAnswer, { readonly type: Type }>;
 
-const NOTHING: KeyAnswer = { type: 'get', value: null, version: 0 };
+/** Also what a course is answered to a pause. */
+export const NOTHING: KeyAnswer = { type: 'get', value: null, version: 0 };
 
 export interface Plan {
   readonly requests: readonly KeyRequest[];
@@ -52,8 +53,11 @@ export function askEach<Type extends KeyRequest['type']>(
   return { requests, tell: (answers) => tell(answers as AnswerTo<Type>[]) };
 }
 
-/** What a command asks of single keys that is decided by what it has been answered before. Its reply is what it returns. May throw a CommandError. */
-export type Course = Generator<KeyRequest, Reply, KeyAnswer>;
+/**
+ * What a command asks of single keys that is decided by what it has been answered before. Its reply is what it returns. May throw a CommandError.
+ * Undefined is no request, but a pause (pacing.ts).
+ */
+export type Course = Generator<KeyRequest | undefined, Reply, KeyAnswer>;
 
 /** One request of a course. */
 export function* asked<Type extends KeyRequest['type']>(
@@ -64,10 +68,11 @@ export function* asked<Type extends KeyRequest['type']>(
 }
 
 /** Goes a course to its end, where its keys are at hand. */
-export function goThrough(course: Course, carryOut: (request: KeyRequest) => KeyReply): Reply {
+export function goThrough(course: Course, carryOut: (request: KeyRequest) => KeyReply, onPause?: () => void): Reply {
   let next = course.next();
   while (next.done !== true) {
-    const reply = carryOut(next.value);
+    if (next.value === undefined) onPause?.();
+    const reply = next.value === undefined ? NOTHING : carryOut(next.value);
     if (reply.type === 'rejected') throw new DcacheError(reply.code, reply.message);
     next = course.next(reply);
   }

@@ -4,7 +4,6 @@
  * Keys that are together are changed in one step, where they are. Others, large strings and large copies are copied first, and then the source is deleted if it
  * is still as it was copied: whoever dies in between leaves both, never none.
  */
-import { setImmediate } from 'node:timers/promises';
 import { asDcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import type { Ask, KvAnswer } from '../../service/ask.js';
@@ -20,6 +19,7 @@ import { arg, type Command, CommandError, ONE_KEY, syntaxError, word } from './c
 import { carryOutAtOnce } from './commands-at-once.js';
 import { databaseNumber, requireDatabase } from './database-number.js';
 import { joined } from './large-replies.js';
+import { Pace } from './pacing.js';
 import { asked, type Course } from './plan.js';
 import { type CommandRow, toCommand } from './planned-command.js';
 import type { RedisClient } from './redis-client.js';
@@ -192,10 +192,7 @@ async function valueOf(
   if (answer.type === 'get')
     return answer.value === null ? undefined : { value: answer.value, version: answer.version };
   if (answer.type !== 'pinned') return undefined;
-  const pieces = joined(answer.value);
-  let next = pieces.next();
-  for (; next.done !== true; next = pieces.next()) await setImmediate();
-  return { value: next.value, version: answer.version };
+  return { value: await new Pace().through(joined(answer.value)), version: answer.version };
 }
 
 /** The version that the key has then; undefined if the condition does not hold. */

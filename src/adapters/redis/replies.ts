@@ -41,7 +41,7 @@ export type Reply =
   /** Bulk strings as they are sent, one behind the other. To join the parts would take long by itself. */
   | {
       readonly type: 'bulks';
-      readonly of: 'map' | 'array';
+      readonly of: 'map' | 'set' | 'array';
       readonly count: number;
       readonly parts: readonly Uint8Array[];
     }
@@ -77,13 +77,6 @@ const LONGEST_WORD = 64;
 /** Behind the sign. */
 function beginningOf(bytes: Uint8Array): string {
   return Buffer.from(bytes.subarray(1, 1 + LONGEST_WORD)).toString('latin1');
-}
-
-/** All pieces at once. */
-export function finished<Result>(pieces: Generator<undefined, Result, undefined>): Result {
-  let next = pieces.next();
-  while (next.done !== true) next = pieces.next();
-  return next.value;
 }
 
 export function isLarge(reply: Reply): reply is Extract<Reply, { readonly type: 'large' }> {
@@ -146,7 +139,8 @@ export function writeReply(sink: ReplySink, reply: Reply, protocol: Protocol): v
       return sink.text('\r\n');
     case 'bulks': {
       const { of, count, parts } = reply;
-      sink.text(of === 'map' && protocol === 3 ? `%${count / 2}\r\n` : `*${count}\r\n`);
+      const head = protocol === 2 || of === 'array' ? `*${count}` : of === 'map' ? `%${count / 2}` : `~${count}`;
+      sink.text(`${head}\r\n`);
       return parts.forEach((part) => sink.bytes(part));
     }
     case 'large':
@@ -165,7 +159,7 @@ export function writtenReply(reply: Reply, protocol: Protocol): Uint8Array {
   return Buffer.concat(parts);
 }
 
-function isList(reply: Exclude<Reply, null | number | bigint | string | Uint8Array>): reply is readonly Reply[] {
+export function isList(reply: Reply): reply is readonly Reply[] {
   return Array.isArray(reply);
 }
 
@@ -195,6 +189,7 @@ export function replyBytes(reply: Reply | undefined): number {
     return reply.entries.reduce((sum, pair) => sum + replyBytes(pair), 0);
   if (reply.type === 'double') return DOUBLE_BYTES;
   if (reply.type === 'written') return reply.bytes.length;
+  if (reply.type === 'several') return replyBytes(reply.replies);
   if (reply.type === 'bulks') return reply.parts.reduce((sum, { length }) => sum + length, 0);
   return reply.type === 'pinned' ? reply.value.bytes : 0;
 }

@@ -5,6 +5,7 @@ import { doubleText, parseDouble } from '../../adapters/redis/doubles.js';
 import type { Collection } from '../../store/collection.js';
 import { encodeFields, type Field } from '../../store/hashes/fields.js';
 import { inBase64, presentFields, RecordProblem } from './fields.js';
+import { finished } from '../../adapters/redis/pacing.js';
 
 export const KINDS_WITH_ELEMENTS = ['set', 'zset', 'list'] as const;
 type OfElements = (typeof KINDS_WITH_ELEMENTS)[number];
@@ -18,7 +19,7 @@ export function presentCollection(
   // As the store has it: its names, groups and pending entries come back as they were.
   if (of === 'stream') return { streamBase64: inBase64(fields) };
   if (kind === undefined) return presentFields(fields);
-  const elements = elementsIn(kind, encodeFields(fields));
+  const elements = finished(elementsIn(kind, encodeFields(fields)));
   const texts = elements.flatMap(({ bytes }) => {
     const shown = presentValue(bytes);
     return 'value' in shown ? [shown.value] : [];
@@ -40,7 +41,7 @@ export function elementsOfJson(
 ): readonly Field[] {
   const elements = of === 'zset' ? scoredIn(name, content, decode) : listIn(name, content, decode);
   if (elements.length === 0) throw new RecordProblem(`${name} has no elements`);
-  return fieldsOfNew(of, elements);
+  return finished(fieldsOfNew(of, elements));
 }
 
 function listIn(name: string, content: unknown, decode: Parameters<typeof elementsOfJson>[3]): readonly Element[] {

@@ -9,6 +9,7 @@ import {
 } from '../../../src/adapters/redis/dump-format.js';
 import { elementsIn } from '../../../src/adapters/redis/collections/in-hand.js';
 import { encodeFields } from '../../../src/store/hashes/fields.js';
+import { finished } from '../../../src/adapters/redis/pacing.js';
 
 const dumpOf = (...body: number[]): Buffer => {
   const dump = Buffer.alloc(body.length + 10);
@@ -110,7 +111,7 @@ describe('sets, sorted sets and lists', () => {
   const shown = (dump: Buffer): readonly string[] => {
     const dumped = decodeDump(dump);
     if (dumped.of === undefined || dumped.of === 'hash' || dumped.of === 'stream') throw new Error('has no elements');
-    const elements = elementsIn(dumped.of, encodeFields(dumped.fields));
+    const elements = finished(elementsIn(dumped.of, encodeFields(dumped.fields)));
     const texts = elements.map(
       ({ bytes, score }) => `${Buffer.from(bytes).toString()}${score === undefined ? '' : `=${score}`}`,
     );

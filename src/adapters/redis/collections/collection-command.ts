@@ -1,7 +1,7 @@
 /** Commands about collections that are decided where their keys are (plan.ts), by themselves as well as in scripts and transactions. */
 import { DcacheError } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
-import { type Command, CommandError, type CommandGroup, crossSlot, ONE_KEY } from '../command.js';
+import { type Command, CommandError, type CommandGroup, crossSlot, goesOneByOne, ONE_KEY } from '../command.js';
 import { askCommands } from '../commands-at-once.js';
 import { keysAmong } from '../keys-among.js';
 import type { Course } from '../plan.js';
@@ -50,7 +50,7 @@ export async function runCourse(
   const { course } = command;
   // Without keys it will say what is wrong with its words.
   if (course !== undefined && (keys.length === 0 || (readsOnly && !node.service.areTogether(keys)))) {
-    return requests.alone((ask) => oneByOne(ask, course(args)));
+    return requests.alone((ask) => oneByOne(ask, course(args), client.protocol));
   }
   if (!node.service.areTogether(keys)) throw crossSlot(node.owners);
   const program = encodeCommands({
@@ -75,11 +75,8 @@ export async function runCourse(
     async byItself(ask) {
       const answer = await askCommands(ask, keys, { program, readsOnly });
       if (answer !== 'tooLarge' || course === undefined) return replyOf(answer);
-      if (readsOnly || storesResult(command)) return oneByOne(ask, course(args));
+      if (goesOneByOne(command)) return oneByOne(ask, course(args), client.protocol);
       return command.inSteps?.(client, ask, args) ?? replyOf(answer);
     },
   });
 }
-
-/** All that it writes is one new collection. */
-const storesResult = ({ name }: Command): boolean => name === 'sort' || name.endsWith('store');

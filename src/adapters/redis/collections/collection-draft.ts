@@ -9,13 +9,14 @@ import type { Collection } from '../../../store/collection.js';
 import type { Field } from '../../../store/hashes/fields.js';
 import { valuesIn } from '../../../store/hashes/hash-answers.js';
 import type { KeyRequest } from '../../../store/requests.js';
+import { forEachPaced, ITEMS_A_PIECE } from '../pacing.js';
 import type { KeyAnswer } from '../plan.js';
 
 /** A part of a course that comes to a result. */
-export type Steps<Result> = Generator<KeyRequest, Result, KeyAnswer>;
+export type Steps<Result> = Generator<KeyRequest | undefined, Result, KeyAnswer>;
 
 /** One whose pages are fields. */
-export type Order = Ordered<KeyRequest, KeyAnswer>;
+export type Order = Ordered<KeyRequest | undefined, KeyAnswer>;
 
 /** What an order needs of them. */
 export type Fields = Pick<CollectionDraft, 'get' | 'set' | 'delete'>;
@@ -32,6 +33,12 @@ const LETTERS = Array.from({ length: 256 }, (_, code) => Uint8Array.of(code));
 
 const bytesOfName = (name: string): Uint8Array =>
   (name.length === 1 ? LETTERS[name.charCodeAt(0)] : undefined) ?? fromLatin1(name);
+
+/** What is set, and what is removed. */
+interface Changes {
+  readonly fields: Field[];
+  readonly names: Uint8Array[];
+}
 
 export class CollectionDraft {
   readonly key: Uint8Array;
@@ -68,7 +75,13 @@ export class CollectionDraft {
 
   /** What is new first: a collection without fields ends, and its time to live with it. */
   *save(): Steps<void> {
-    if (this.changed.size > 0) for (const request of this.takeChanges()) yield request;
+    const { changed } = this;
+    if (changed.size === 0) return;
+    const changes: Changes = { fields: [], names: [] };
+    if (changed.size > ITEMS_A_PIECE) yield* forEachPaced(changed, (name) => this.addTo(changes, name));
+    else for (const name of changed) this.addTo(changes, name);
+    changed.clear();
+    for (const request of this.requestsFor(changes)) yield request;
   }
 
   // Generators take memory for all that they may need, at each call: so the work is done beside them.
@@ -83,16 +96,14 @@ export class CollectionDraft {
     for (let i = 0; i < names.length; i++) this.fields.set(names[i] ?? '', values[i] ?? undefined);
   }
 
-  private takeChanges(): readonly KeyRequest[] {
+  private addTo({ fields, names }: Changes, name: string): void {
+    const value = this.fields.get(name);
+    if (value === undefined) names.push(bytesOfName(name));
+    else fields.push({ name: bytesOfName(name), value });
+  }
+
+  private requestsFor({ fields, names }: Changes): readonly KeyRequest[] {
     const { key, of } = this;
-    const fields: Field[] = [];
-    const names: Uint8Array[] = [];
-    for (const name of this.changed) {
-      const value = this.fields.get(name);
-      if (value === undefined) names.push(bytesOfName(name));
-      else fields.push({ name: bytesOfName(name), value });
-    }
-    this.changed.clear();
     const requests: KeyRequest[] = [];
     if (fields.length > 0) requests.push({ type: 'change-hash', key, change: { type: 'set', fields, of } });
     if (names.length > 0) requests.push({ type: 'change-hash', key, change: { type: 'remove', names, of } });

@@ -17,6 +17,7 @@ import {
   syntaxError,
   word,
 } from '../command.js';
+import { ITEMS_A_PIECE } from '../pacing.js';
 import { ask, type Course, type Plan } from '../plan.js';
 import { type CommandRow, toCommand } from '../planned-command.js';
 import { OK, type Reply } from '../replies.js';
@@ -52,7 +53,10 @@ export class List {
   }
 
   *push(end: End, elements: readonly Uint8Array[]): Steps<void> {
-    for (const element of elements) yield* this.insert(end === 'left' ? 0 : this.length, element);
+    for (const [i, element] of elements.entries()) {
+      yield* this.insert(end === 'left' ? 0 : this.length, element);
+      if ((i + 1) % ITEMS_A_PIECE === 0) yield;
+    }
   }
 
   *insert(place: number, element: Uint8Array): Steps<void> {

@@ -2,32 +2,29 @@
  * A command that cannot run where its keys are, since they are apart or it is about too much of them: this node asks for one key after the other, and others
  * may change something in between. Each collection is seen as it is at one moment, and one that is stored as the result comes in one step.
  */
-import { setImmediate as nextTurn } from 'node:timers/promises';
 import { assert } from '../../../base/assert.js';
 import { bytesEqual, EMPTY_BYTES, toLatin1 } from '../../../base/bytes.js';
 import { LIMITS } from '../../../base/limits.js';
 import type { Ask } from '../../../service/ask.js';
 import { changesTooFast } from '../../../service/whole-collections.js';
 import type { Collection } from '../../../store/collection.js';
-import { eachFieldIn } from '../../../store/hashes/fields.js';
+import { eachFieldIn, type Field } from '../../../store/hashes/fields.js';
 import { encodeValues } from '../../../store/hashes/hash-answers.js';
 import { FOREVER, type KeyRequest } from '../../../store/requests.js';
-import type { Course, KeyAnswer } from '../plan.js';
-import type { Reply } from '../replies.js';
+import { joined, writtenInPieces } from '../large-replies.js';
+import { forEachPaced, Pace } from '../pacing.js';
+import { type Course, type KeyAnswer, NOTHING } from '../plan.js';
+import type { Protocol, Reply } from '../replies.js';
 import { putCollection } from './put-collection.js';
-
-/** A few milliseconds of work: others have their turn then. */
-const PAGES_A_TURN = 100;
-const FIELDS_A_TURN = 5_000;
 
 /** Values of some fields of one collection, as hash-answers.ts has them. */
 type FieldSource = (names: readonly Uint8Array[]) => Promise<Uint8Array | null> | Uint8Array;
 
 /** @param ask when its turn has come. @param course writes nothing, or deletes a key and then gives it all of its fields at once */
-export async function oneByOne(ask: Ask, course: Course): Promise<Reply> {
+export async function oneByOne(ask: Ask, course: Course, protocol: Protocol): Promise<Reply> {
   const sources = new Map<string, FieldSource>();
   let deletion: KeyRequest | undefined;
-  let pages = 0;
+  const pace = new Pace();
   const answerTo = async (request: KeyRequest): Promise<KeyAnswer> => {
     const { key } = request;
     if (request.type === 'delete') {
@@ -51,19 +48,22 @@ export async function oneByOne(ask: Ask, course: Course): Promise<Reply> {
     // Fields of hashes and sets stand each for itself. A request is answered in kind.
     if (question?.type !== 'fields' || question.of === undefined || ['hash', 'set'].includes(question.of))
       return (await ask(request)) as KeyAnswer;
-    const source = sources.get(toLatin1(key)) ?? (await sourceOf(ask, key, question.of));
+    const source = sources.get(toLatin1(key)) ?? (await sourceOf(ask, key, question.of, pace));
     sources.set(toLatin1(key), source);
-    if (++pages % PAGES_A_TURN === 0) await nextTurn();
     return { type: 'get', value: await source(question.names), version: 0 };
   };
   let next = course.next();
-  while (next.done !== true) next = course.next(await answerTo(next.value));
+  while (next.done !== true) {
+    const answer = next.value === undefined ? NOTHING : await answerTo(next.value);
+    await pace.pause();
+    next = course.next(answer);
+  }
   if (deletion !== undefined) await ask(deletion);
-  return next.value;
+  return pace.through(writtenInPieces(next.value, protocol));
 }
 
 /** The pages of an order belong together: all are read at once where an answer holds them. */
-async function sourceOf(ask: Ask, key: Uint8Array, of: Collection): Promise<FieldSource> {
+async function sourceOf(ask: Ask, key: Uint8Array, of: Collection, pace: Pace): Promise<FieldSource> {
   const found = await ask({ type: 'inspect', key });
   if (found.type === 'inspect' && found.valueBytes > LIMITS.maxValueBytes) {
     return async (names) => {
@@ -72,10 +72,11 @@ async function sourceOf(ask: Ask, key: Uint8Array, of: Collection): Promise<Fiel
       return answer.value;
     };
   }
-  const answer = await ask({ type: 'get', key, hash: { type: 'all', of } });
+  const answer = await ask({ type: 'get', key, hash: { type: 'all', of }, pin: true });
+  const all =
+    answer.type === 'pinned' ? await pace.through(joined(answer.value)) : answer.type === 'get' && answer.value;
   const fields = new Map<string, Uint8Array>();
-  for (const { name, value } of eachFieldIn((answer.type === 'get' && answer.value) || EMPTY_BYTES)) {
-    if (fields.set(toLatin1(name), value).size % FIELDS_A_TURN === 0) await nextTurn();
-  }
+  const take = ({ name, value }: Field): unknown => fields.set(toLatin1(name), value);
+  await pace.through(forEachPaced(eachFieldIn(all || EMPTY_BYTES), take));
   return (names) => encodeValues(names.map((name) => fields.get(toLatin1(name))));
 }

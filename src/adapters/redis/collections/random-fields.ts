@@ -2,8 +2,9 @@
 import { EMPTY_BYTES, toLatin1 } from '../../../base/bytes.js';
 import { LIMITS } from '../../../base/limits.js';
 import { SCAN_END } from '../../../store/hashes/buckets.js';
-import { type Field, fieldsIn } from '../../../store/hashes/fields.js';
+import { eachFieldIn, type Field, fieldsIn } from '../../../store/hashes/fields.js';
 import { CommandError, wrongType } from '../command.js';
+import { ITEMS_A_PIECE, mapPaced, type Paced } from '../pacing.js';
 import { asked } from '../plan.js';
 import type { Steps } from './collection-draft.js';
 
@@ -33,17 +34,17 @@ export function* randomFields(key: Uint8Array, of: 'hash' | 'set', count: number
     if (drawn.size === wanted) return [...drawn.values()];
   }
   const { value } = yield* asked({ type: 'get', key, hash: { type: 'all', of } });
-  return pickedAmong(fieldsIn(value ?? EMPTY_BYTES), count);
+  return yield* pickedAmong(yield* mapPaced(eachFieldIn(value ?? EMPTY_BYTES), (field) => field), count);
 }
 
 /** As `randomFields`, of all that there are, whose order it changes (Fisher and Yates). */
-export function pickedAmong(fields: Field[], count: number): readonly Field[] {
+export function* pickedAmong(fields: Field[], count: number): Paced<readonly Field[]> {
   const picked: Field[] = [];
   for (let bytes = 0; picked.length < Math.abs(count);) {
     const index = below(fields.length);
     const field = fields[index];
     if (field === undefined) break;
-    picked.push(field);
+    if (picked.push(field) % ITEMS_A_PIECE === 0) yield;
     if (count > 0) fields.copyWithin(index, -1).pop();
     bytes += field.name.length + field.value.length + REPLY_BYTES;
     if (bytes > LIMITS.maxRedisKeysReplyBytes) {

@@ -1,5 +1,6 @@
 /** Commands for sets: hashes whose fields have no values. */
 import { EMPTY_BYTES, fromLatin1, toLatin1 } from '../../../base/bytes.js';
+import type { KvAnswer } from '../../../service/ask.js';
 import { FieldCursor } from '../../../store/hashes/fields.js';
 import { valuesIn } from '../../../store/hashes/hash-answers.js';
 import type { HashChange, HashQuestion } from '../../../store/requests.js';
@@ -20,6 +21,8 @@ import {
   word,
   wrongType,
 } from '../command.js';
+import { repliedFields } from '../large-replies.js';
+import { filterPaced, forEachPaced, mapPaced, type Paced } from '../pacing.js';
 import { ask, asked, type Course, type Plan } from '../plan.js';
 import { type CommandRow, toCommand } from '../planned-command.js';
 import type { Reply } from '../replies.js';
@@ -56,8 +59,14 @@ function* membersIn(fields: Uint8Array | null): Generator<Uint8Array> {
 
 export function* readAll(key: Uint8Array): Steps<Uint8Array[]> {
   const { value } = yield* asked({ type: 'get', key, hash: { type: 'all', ...SET } });
-  return [...membersIn(value)];
+  return yield* mapPaced(membersIn(value), (member) => member);
 }
+
+const allMembers = (args: readonly Buffer[]): Plan =>
+  ask({ type: 'get', key: arg(args, 0), hash: { type: 'all', ...SET }, pin: true }, (answer: KvAnswer) => {
+    const value = answer.type === 'pinned' || answer.type === 'get' ? answer.value : null;
+    return repliedFields(value ?? EMPTY_BYTES, 'members', (fields) => setOf(membersIn(fields)));
+  });
 
 const length = (args: readonly Buffer[]): Plan =>
   ask({ type: 'inspect', key: arg(args, 0) }, ({ found, fieldCount, of }) => {
@@ -103,23 +112,27 @@ function* move(args: readonly Buffer[]): Course {
   return 1;
 }
 
-type Combine = (sets: readonly (readonly Uint8Array[])[]) => Iterable<string>;
+/** Members in Latin-1. */
+type Combine = (sets: readonly ReadonlySet<string>[]) => Paced<Iterable<string>>;
 
-const textsOf = (members: readonly Uint8Array[] = []): string[] => members.map(toLatin1);
-const union: Combine = (sets) => new Set(sets.flatMap(textsOf));
-const difference: Combine = ([first, ...others]) => {
-  const gone = new Set(others.flatMap(textsOf));
-  return textsOf(first).filter((member) => !gone.has(member));
+const union: Combine = function* (sets) {
+  const all = new Set<string>();
+  for (const set of sets) yield* forEachPaced(set, (member) => all.add(member));
+  return all;
 };
-const intersection: Combine = ([first, ...others]) => {
-  const sets = others.map((members) => new Set(textsOf(members)));
-  return textsOf(first).filter((member) => sets.every((set) => set.has(member)));
-};
+const difference: Combine = ([first = new Set<string>(), ...others]) =>
+  filterPaced(first, (member) => !others.some((set) => set.has(member)));
+const intersection: Combine = ([first = new Set<string>(), ...others]) =>
+  filterPaced(first, (member) => others.every((set) => set.has(member)));
 
 function* combined(keys: readonly Buffer[], combine: Combine): Steps<Uint8Array[]> {
-  const sets: Uint8Array[][] = [];
-  for (const key of keys) sets.push(yield* readAll(key));
-  return [...combine(sets)].map(fromLatin1);
+  const sets: Set<string>[] = [];
+  for (const key of keys) {
+    const set = new Set<string>();
+    yield* forEachPaced(yield* readAll(key), (member) => set.add(toLatin1(member)));
+    sets.push(set);
+  }
+  return yield* mapPaced(yield* combine(sets), fromLatin1);
 }
 
 const combining = (combine: Combine) =>
@@ -178,8 +191,7 @@ const ROWS: readonly CommandRow[] = [
   {
     ...{ name: 'smembers', arity: 2, flags: ['readonly'], since: '1.0.0', usage: 'key' },
     summary: 'All members',
-    plan: (args) =>
-      ask({ type: 'get', key: arg(args, 0), hash: { type: 'all', ...SET } }, ({ value }) => setOf(membersIn(value))),
+    plan: allMembers,
   },
   {
     ...{ name: 'sscan', arity: -3, flags: ['readonly'], since: '2.8.0' },

@@ -17,6 +17,7 @@ import {
   word,
   wrongType,
 } from '../command.js';
+import { ITEMS_A_PIECE, mapPaced, sortPaced } from '../pacing.js';
 import { asked, type Course } from '../plan.js';
 import type { Reply } from '../replies.js';
 import { courseCommand, runCourse } from './collection-command.js';
@@ -63,14 +64,14 @@ function optionsIn(args: readonly Buffer[]): Options {
 function* elementsOf(key: Uint8Array): Steps<readonly Uint8Array[]> {
   const { found, of } = yield* asked({ type: 'inspect', key });
   if (!found) return [];
-  if (of === 'set') return (yield* readAll(key)).toSorted((a, b) => Buffer.compare(a, b));
+  if (of === 'set') return yield* sortPaced(yield* readAll(key), (a, b) => Buffer.compare(a, b));
   if (of === 'list') {
     const list = yield* List.open(key);
     return yield* list.slice(0, list.length);
   }
   if (of !== 'zset') throw wrongType();
   const set = yield* SortedSet.open(key);
-  return (yield* set.slice(0, set.count)).map(({ member }) => member);
+  return yield* mapPaced(yield* set.slice(0, set.count), ({ member }) => member);
 }
 
 /** What the key has whose name is the pattern with the element in place of its star; behind an arrow is a field of a hash. */
@@ -121,9 +122,9 @@ function* inOrder(source: Uint8Array, options: Options): Steps<readonly Uint8Arr
   // Weights that do not differ: the order stays, or is turned round.
   if (by !== undefined && !by.includes(STAR)) return isDescending ? [...elements].reverse() : elements;
   const weighed: Weighed[] = [];
-  for (const element of elements) weighed.push(yield* weigh(source, element, options));
-  weighed.sort((a, b) => (isDescending ? compare(b, a, isAlpha) : compare(a, b, isAlpha)));
-  return weighed.map(({ element }) => element);
+  for (const element of elements) if (weighed.push(yield* weigh(source, element, options)) % ITEMS_A_PIECE === 0) yield;
+  const sorted = yield* sortPaced(weighed, (a, b) => (isDescending ? compare(b, a, isAlpha) : compare(a, b, isAlpha)));
+  return yield* mapPaced(sorted, ({ element }) => element);
 }
 
 function* sort(args: readonly Buffer[]): Course {
@@ -174,7 +175,7 @@ function sorting(
     ...{ arity: -2, keys: ONE_KEY, course },
     run: async (client, args): Promise<Reply> =>
       readsOthers(args)
-        ? client.requests.alone((ask) => oneByOne(ask, course(args)))
+        ? client.requests.alone((ask) => oneByOne(ask, course(args), client.protocol))
         : runCourse(client, command, args),
   });
   return command;

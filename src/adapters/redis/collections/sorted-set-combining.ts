@@ -15,13 +15,13 @@ import {
   wrongType,
 } from '../command.js';
 import { parseDouble } from '../doubles.js';
+import { forEachPaced, mapPaced, type Paced, sortPaced } from '../pacing.js';
 import { asked, type Course } from '../plan.js';
 import { type CourseRow, courseCommand } from './collection-command.js';
 import type { Steps } from './collection-draft.js';
 import { readAll } from './set-commands.js';
 import { type ScoredMember, SortedSet } from './sorted-set.js';
-import { scoredReply } from './sorted-set-commands.js';
-import { inOrder, store } from './sorted-set-range-commands.js';
+import { inOrder, membersReply, store } from './sorted-set-range-commands.js';
 
 const READ: readonly CommandFlag[] = ['readonly', 'movablekeys'];
 const WRITE: readonly CommandFlag[] = ['write', 'denyoom', 'movablekeys'];
@@ -29,7 +29,7 @@ const WRITE: readonly CommandFlag[] = ['write', 'denyoom', 'movablekeys'];
 /** By members, in Latin-1. Infinity times 0 is NaN. */
 type Scores = ReadonlyMap<string, number>;
 type Aggregate = (one: number, other: number) => number;
-type Combine = (sources: readonly Scores[], aggregate: Aggregate) => Scores;
+type Combine = (sources: readonly Scores[], aggregate: Aggregate) => Paced<Scores>;
 
 /** What infinity less infinity comes to, and infinity times 0. */
 const orZero = (score: number): number => (Number.isNaN(score) ? 0 : score);
@@ -43,38 +43,39 @@ const AGGREGATES: ReadonlyMap<string, Aggregate> = new Map([
 /** Sums of doubles depend on their order: Redis begins with the smallest. */
 const smallestFirst = (sources: readonly Scores[]): readonly Scores[] => [...sources].sort((a, b) => a.size - b.size);
 
-const union: Combine = (sources, aggregate) => {
+const union: Combine = function* (sources, aggregate) {
   const all = new Map<string, number>();
   for (const source of smallestFirst(sources)) {
-    for (const [member, score] of source) {
+    yield* forEachPaced(source, ([member, score]) => {
       const known = all.get(member);
       all.set(member, known === undefined ? orZero(score) : aggregate(known, orZero(score)));
-    }
+    });
   }
   return all;
 };
 
-const intersection: Combine = (sources, aggregate) => {
+const intersection: Combine = function* (sources, aggregate) {
   const [first = new Map<string, number>(), ...others] = smallestFirst(sources);
   const common = new Map<string, number>();
-  for (const [member, score] of first) {
+  yield* forEachPaced(first, ([member, score]) => {
     const scores = others.flatMap((other) => other.get(member) ?? []);
-    if (scores.length < others.length) continue;
-    common.set(
-      member,
-      scores.reduce((one, other) => aggregate(one, other), orZero(score)),
-    );
-  }
+    if (scores.length < others.length) return;
+    const total = scores.reduce((one, other) => aggregate(one, other), orZero(score));
+    common.set(member, total);
+  });
   return common;
 };
 
-const difference: Combine = ([first = new Map<string, number>(), ...others]) =>
-  new Map([...first].filter(([member]) => !others.some((other) => other.has(member))));
+const difference: Combine = function* ([first = new Map<string, number>(), ...others]) {
+  const left = new Map<string, number>();
+  yield* forEachPaced(first, ([member, score]) => others.some((other) => other.has(member)) || left.set(member, score));
+  return left;
+};
 
 function* membersOf(key: Buffer): Steps<ScoredMember[]> {
   const { found, of } = yield* asked({ type: 'inspect', key });
   if (!found) return [];
-  if (of === 'set') return (yield* readAll(key)).map((member) => ({ member, score: 1 }));
+  if (of === 'set') return yield* mapPaced(yield* readAll(key), (member) => ({ member, score: 1 }));
   if (of !== 'zset') throw wrongType();
   const set = yield* SortedSet.open(key);
   return yield* set.slice(0, set.count);
@@ -129,18 +130,21 @@ function* combined(
   for (const [i, key] of keys.entries()) {
     const members = yield* membersOf(key);
     const weight = weights[i] ?? 1;
-    sources.push(new Map(members.map(({ member, score }) => [toLatin1(member), weight * score])));
+    const scores = new Map<string, number>();
+    yield* forEachPaced(members, ({ member, score }) => scores.set(toLatin1(member), weight * score));
+    sources.push(scores);
   }
-  return [...combine(sources, aggregate)]
-    .map(([member, score]) => ({ member: fromLatin1(member), score }))
-    .sort(inOrder);
+  const scores = yield* combine(sources, aggregate);
+  return yield* sortPaced(
+    yield* mapPaced(scores, ([member, score]) => ({ member: fromLatin1(member), score })),
+    inOrder,
+  );
 }
 
 const telling = (form: Form) =>
   function* (args: readonly Buffer[]): Course {
     const question = questionIn(args, form, false);
-    const members = yield* combined(form.combine, question);
-    return question.withScores ? scoredReply(members) : members.map(({ member }) => member);
+    return yield* membersReply(yield* combined(form.combine, question), question.withScores);
   };
 
 const storing = (form: Form) =>

@@ -33,9 +33,11 @@ export const scoreReply = (value: number | undefined): Reply =>
   value === undefined ? null : { type: 'double', value };
 
 /** With their scores, as pairs where the client knows these. */
+export const scoredPair = ({ member, score }: ScoredMember): readonly [Reply, Reply] => [member, scoreReply(score)];
+
 export const scoredReply = (members: readonly ScoredMember[]): Reply => ({
   type: 'pairs',
-  entries: members.map(({ member, score }) => [member, scoreReply(score)]),
+  entries: members.map(scoredPair),
 });
 
 /** A course about one sorted set. What is wrong with the words is told before it is looked at. */

@@ -2,12 +2,13 @@
 import { removingRange } from './sorted-set-removal.js';
 import { ALWAYS } from '../../../store/requests.js';
 import { arg, type Command, type CommandFlag } from '../command.js';
+import { mapPaced, type Paced, sortPaced } from '../pacing.js';
 import { asked, type Course } from '../plan.js';
 import type { Reply } from '../replies.js';
 import { type CourseRow, courseCommand } from './collection-command.js';
 import type { Steps } from './collection-draft.js';
 import { SortedSet, type ScoredMember } from './sorted-set.js';
-import { onSortedSet, scoredReply } from './sorted-set-commands.js';
+import { onSortedSet, scoredPair } from './sorted-set-commands.js';
 import { type RangeForm, type RangeKind, rangeOf, rangeQuery, sizeOf } from './sorted-set-ranges.js';
 
 const READ: readonly CommandFlag[] = ['readonly'];
@@ -17,7 +18,7 @@ const range = (form: RangeForm) =>
     const { find, withScores } = rangeQuery(args.slice(1), form);
     return function* (set): Steps<Reply> {
       const found = yield* find(set);
-      return withScores ? scoredReply(found) : found.map(({ member }) => member);
+      return yield* membersReply(found, withScores);
     };
   });
 
@@ -33,7 +34,7 @@ const count = (kind: RangeKind) =>
 export function* store(key: Buffer, members: readonly ScoredMember[]): Course {
   yield* asked({ type: 'delete', key, condition: ALWAYS });
   const set = yield* SortedSet.open(key);
-  for (const scored of members) yield* set.append(scored);
+  yield* set.fill(members);
   yield* set.save();
   return members.length;
 }
@@ -41,7 +42,13 @@ export function* store(key: Buffer, members: readonly ScoredMember[]): Course {
 function* storeRange([target, ...args]: readonly Buffer[]): Course {
   const { find } = rangeQuery(args.slice(1), { stores: true });
   const members = yield* find(yield* SortedSet.open(arg(args, 0)));
-  return yield* store(arg([target ?? Buffer.alloc(0)], 0), members.sort(inOrder));
+  return yield* store(arg([target ?? Buffer.alloc(0)], 0), yield* sortPaced(members, inOrder));
+}
+
+/** Of any number. */
+export function* membersReply(members: readonly ScoredMember[], withScores: boolean): Paced<Reply> {
+  if (!withScores) return yield* mapPaced(members, ({ member }) => member);
+  return { type: 'pairs', entries: yield* mapPaced(members, scoredPair) };
 }
 
 /** By their scores, and then their bytes. */

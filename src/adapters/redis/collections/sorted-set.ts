@@ -9,6 +9,7 @@
 import { concatBytes, fromLatin1, toLatin1 } from '../../../base/bytes.js';
 import { CollectionDraft, type Order, type Steps } from './collection-draft.js';
 import { Ordered } from '../../../order/ordered.js';
+import { ITEMS_A_PIECE, mapPaced } from '../pacing.js';
 
 export interface ScoredMember {
   readonly member: Uint8Array;
@@ -94,10 +95,13 @@ export class SortedSet {
     this.draft.set(MEMBER + toLatin1(member), scoreBytes(score));
   }
 
-  /** Of a set that is made anew, behind all that it has. */
-  *append(scored: ScoredMember): Steps<void> {
-    yield* this.order.insert(this.count, elementOf(scored));
-    this.draft.set(MEMBER + toLatin1(scored.member), scoreBytes(scored.score));
+  /** Of a set that is made anew. @param members in their order */
+  *fill(members: readonly ScoredMember[]): Steps<void> {
+    for (const scored of members) {
+      yield* this.order.insert(this.count, elementOf(scored));
+      this.draft.set(MEMBER + toLatin1(scored.member), scoreBytes(scored.score));
+      if (this.count % ITEMS_A_PIECE === 0) yield;
+    }
   }
 
   *removeOne(scored: ScoredMember): Steps<void> {
@@ -113,7 +117,7 @@ export class SortedSet {
   }
 
   *slice(from: number, to: number): Steps<ScoredMember[]> {
-    return (yield* this.order.slice(from, to)).map(scoredIn);
+    return yield* mapPaced(yield* this.order.slice(from, to), scoredIn);
   }
 
   placeOf(scored: ScoredMember): Steps<number> {

@@ -1,6 +1,7 @@
 /** Commands for the entries of streams. */
 import { valuesIn } from '../../../store/hashes/hash-answers.js';
 import { arg, type Command, CommandError, type CommandFlag, integer, syntaxError, word } from '../command.js';
+import { mapPaced } from '../pacing.js';
 import { ask, type Course, type Plan } from '../plan.js';
 import { type CommandRow, toCommand } from '../planned-command.js';
 import { OK, type Reply } from '../replies.js';
@@ -157,7 +158,7 @@ const ranging = (isReversed: boolean) =>
     const stream = yield* Stream.open(arg(args, 0));
     if (!stream.isThere) return [];
     if (count <= 0) return { type: 'no-array' };
-    return (yield* stream.range(from, to, count, isReversed)).map(entryReply);
+    return yield* mapPaced(yield* stream.range(from, to, count, isReversed), entryReply);
   };
 
 function* setLastId(args: readonly Buffer[]): Course {

@@ -10,6 +10,7 @@ import { ByteWriter } from '../../../base/byte-writer.js';
 import { bytesEqual, ByteSlab, toLatin1 } from '../../../base/bytes.js';
 import { CollectionDraft, type Order, type Steps } from './collection-draft.js';
 import { Ordered, ROOT_NAME } from '../../../order/ordered.js';
+import { mapPaced } from '../pacing.js';
 import { Group } from './stream-group.js';
 import { idBytes, idIn, MAX_ID } from './stream-id.js';
 
@@ -88,7 +89,7 @@ export class Stream {
     const first = yield* this.placeOf(from);
     const end = to >= MAX_ID ? this.length : yield* this.placeOf(to + 1n);
     const [begin, behind] = isReversed ? [Math.max(first, end - count), end] : [first, Math.min(end, first + count)];
-    const entries = (yield* this.order.slice(begin, behind)).map(entryIn);
+    const entries = yield* mapPaced(yield* this.order.slice(begin, behind), entryIn);
     return isReversed ? entries.reverse() : entries;
   }
 

@@ -54,6 +54,8 @@ export interface CommandsWithin {
   readonly events?: KeyEvent[] | undefined;
   /** Is told how many bytes a command has had to handle, and about how many fields. */
   readonly onBytes?: (bytes: number, fields: number) => void;
+  /** Is told whenever a command has worked on many items without asking anything. */
+  readonly onPause?: (() => void) | undefined;
 }
 
 const USUAL_FIELD_BYTES = 32;
@@ -124,7 +126,7 @@ function carryOut(within: CommandsWithin, plan: Plan): Reply {
 
 function follow(within: CommandsWithin, command: Command, args: readonly Buffer[], course: Course): Reply {
   const { events } = within;
-  if (events === undefined) return goThrough(course, (request) => askDeclared(within, request));
+  if (events === undefined) return goThrough(course, (request) => askDeclared(within, request), within.onPause);
   const written = new Set<string>();
   const eventsBy = witness({
     command,
@@ -133,10 +135,14 @@ function follow(within: CommandsWithin, command: Command, args: readonly Buffer[
     isThere: (key) => readWithin(within, 'exists', [key]) === 1,
     read: (name, ...words) => readWithin(within, name, words),
   });
-  const reply = goThrough(course, (request) => {
-    if (isWrite(request)) written.add(textOf(request.key));
-    return askDeclared(within, request);
-  });
+  const reply = goThrough(
+    course,
+    (request) => {
+      if (isWrite(request)) written.add(textOf(request.key));
+      return askDeclared(within, request);
+    },
+    within.onPause,
+  );
   events.push(...(eventsBy?.(reply) ?? []));
   return reply;
 }

@@ -4,6 +4,7 @@
  */
 import { createHash, randomInt } from 'node:crypto';
 import { MalformedBytes } from '../../../base/byte-reader.js';
+import { EMPTY_BYTES } from '../../../base/bytes.js';
 import { DcacheError } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
 import { errorFields } from '../../../base/log.js';
@@ -24,8 +25,9 @@ import { Interpreter } from '../../lua/interpreter.js';
 import { type Bounds, Stopped } from '../../lua/machine.js';
 import { CompileError } from '../../lua/syntax.js';
 import { LuaError, type LuaFunction, LuaTable, type Value } from '../../lua/values.js';
-import { type Command, CommandError } from '../command.js';
-import type { Reply } from '../replies.js';
+import { type Command, CommandError, goesOneByOne } from '../command.js';
+import { ITEMS_A_PIECE } from '../pacing.js';
+import { isLarge, type Reply } from '../replies.js';
 import { commandWithin, type CommandsWithin } from './commands-within.js';
 import { KeyLists } from './key-lists.js';
 import { AnswerTooLong, errorText, luaReply } from './lua-replies.js';
@@ -43,6 +45,8 @@ const BYTES_A_STEP = 128;
 const FIELD_STEPS = 16;
 /** What a field counts as, beside its bytes, in a transaction. */
 const FIELD_BYTES = 96;
+/** So many times sooner. */
+const EARLY = 6;
 
 /** A script that is stopped after it has come upon so many keys or elements may run in turns. */
 const MANY_ITEMS = 200;
@@ -256,12 +260,18 @@ export class ScriptRunner implements ScriptEngine {
   private repliesTo(list: CommandList, isReadOnly: boolean, keys: readonly KeyRequest[]): ScriptAnswer {
     const { table, draft, nowMs, events } = this;
     const names = new Set(keys.map(({ key }) => textOf(key)));
+    const [only, ...more] = list.commands;
+    // These can be done in turns instead (collections/one-by-one.ts), and so give up early.
+    const hasOtherWay =
+      only !== undefined && more.length === 0 && goesOneByOne(table.get(textOf(only[0] ?? EMPTY_BYTES)));
+    const weight = hasOtherWay ? EARLY : 1;
     const onBytes = (bytes: number, fields: number): void => {
-      this.left.bytes -= bytes + fields * FIELD_BYTES;
+      this.left.bytes -= weight * (bytes + fields * FIELD_BYTES);
       if (this.left.bytes < 0) throw new DcacheError('VALUE_TOO_LARGE', 'the commands handle too much at a time');
     };
+    const onPause = hasOtherWay ? (): void => onBytes(0, ITEMS_A_PIECE) : undefined;
     return runCommands(
-      { table, draft, keys: names, isReadOnly, refusesLarge: true, nowMs, onBytes, events },
+      { table, draft, keys: names, isReadOnly, refusesLarge: true, nowMs, onBytes, onPause, events },
       list,
       this.watch,
     );
@@ -321,7 +331,8 @@ export class ScriptRunner implements ScriptEngine {
       onBytes: (bytes, fields) => interpreter.machine.step(bytes / BYTES_A_STEP + fields * FIELD_STEPS),
     };
     const command = (words: readonly Buffer[]): Reply => {
-      const reply = commandWithin(within, words);
+      const answer = commandWithin(within, words);
+      const reply = isLarge(answer) ? answer.whole() : answer;
       this.longestReply = Math.max(this.longestReply, lengthOf(reply));
       return reply;
     };

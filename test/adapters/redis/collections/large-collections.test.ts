@@ -104,6 +104,30 @@ test.each([
   },
 );
 
+test('commands about very many small elements come to the right thing in turns, in both versions of the protocol', async () => {
+  const numbers = Array.from({ length: 30_000 }, (_, i) => i);
+  for (let at = 0; at < numbers.length; at += 1_000) {
+    const some = numbers.slice(at, at + 1_000).map((n) => (n * 7_919) % numbers.length);
+    await lines(`SADD {k}s ${some.join(' ')}`, `ZADD {k}z ${some.map((n) => `${n} ${n}`).join(' ')}`);
+  }
+  const bulk = (n: number): string => `$${String(n).length} ${n}`;
+  const listed = (head: string, item: (n: number) => string): string => [head, ...numbers.map(item)].join(' ');
+  expect(await lines('ZUNIONSTORE {k}u 2 {k}z {k}s', 'SINTERSTORE {k}i {k}s {k}s', 'SDIFF {k}s {k}i')).toEqual([
+    ':30000',
+    ':30000',
+    '*0',
+  ]);
+  expect(await client.ask('RESTORE', '{k}r', '0', await dumpOf('{k}u'))).toBe('+OK\r\n');
+  expect(await lines('SORT {k}i', 'ZRANGE {k}r 0 -1 WITHSCORES')).toEqual([
+    listed('*30000', bulk),
+    listed('*60000', (n) => `${bulk(n)} ${bulk(n + 1)}`),
+  ]);
+  await lines('HELLO 3');
+  const [pairs, members] = await lines('ZINTER 2 {k}u {k}z WITHSCORES', 'SUNION {k}s {k}i');
+  expect(pairs).toBe(listed('*30000', (n) => `*2 ${bulk(n)} ,${2 * n + 1}`));
+  expect([members?.slice(0, 7), members?.length]).toEqual(['~30000 ', listed('~30000', bulk).length]);
+});
+
 test('a stream that is trimmed to about a length loses its entries by hundreds', async () => {
   await lines(...Array.from({ length: 250 }, () => 'XADD k * f v'));
   expect(await lines('XTRIM k MAXLEN ~ 160', 'XTRIM k MAXLEN ~ 60', 'XTRIM k MAXLEN ~ 0')).toEqual([

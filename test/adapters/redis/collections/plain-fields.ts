@@ -1,7 +1,7 @@
 /** Carries out what a course asks of one collection, on a Map. */
 import { toLatin1 } from '../../../../src/base/bytes.js';
 import { CollectionDraft, type Steps } from '../../../../src/adapters/redis/collections/collection-draft.js';
-import type { KeyAnswer } from '../../../../src/adapters/redis/plan.js';
+import { type KeyAnswer, NOTHING } from '../../../../src/adapters/redis/plan.js';
 import { encodeValues } from '../../../../src/store/hashes/hash-answers.js';
 import type { KeyRequest } from '../../../../src/store/requests.js';
 
@@ -21,7 +21,7 @@ export class PlainFields {
     };
     const steps = whole();
     let next = steps.next();
-    while (next.done !== true) next = steps.next(this.answer(next.value));
+    while (next.done !== true) next = steps.next(next.value === undefined ? NOTHING : this.answer(next.value));
     return next.value;
   }
 

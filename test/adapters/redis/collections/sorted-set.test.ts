@@ -83,7 +83,7 @@ test('of a hundred thousand members a change touches a few fields', () => {
       yield* set.save();
     });
   run(function* (set) {
-    for (let i = 0; i < 100_000; i++) yield* set.append({ member: Buffer.from(`m${i}`), score: i });
+    yield* set.fill(Array.from({ length: 100_000 }, (_, i) => ({ member: Buffer.from(`m${i}`), score: i })));
   });
   for (const work of [
     (set: SortedSet) => set.put({ member: Buffer.from('m5'), score: 70_000.5 }, 5),

@@ -1,0 +1,74 @@
+/**
+ * Work on very many items that says now and then where others may have their turn. Who has to do it in one step goes on at once; what is about few items
+ * never pauses.
+ */
+import { setImmediate as nextTurn } from 'node:timers/promises';
+
+/** It yields where it may be interrupted. */
+export type Paced<Result> = Generator<undefined, Result, unknown>;
+
+/** Between two pauses: a millisecond or two of work, of code that is not compiled yet as well. */
+export const ITEMS_A_PIECE = 2_000;
+const TURN_MS = 4;
+
+export function* forEachPaced<Item>(items: Iterable<Item>, take: (item: Item) => unknown): Paced<void> {
+  let count = 0;
+  for (const item of items) {
+    take(item);
+    if (++count % ITEMS_A_PIECE === 0) yield;
+  }
+}
+
+export function* mapPaced<Item, Made>(items: Iterable<Item>, make: (item: Item) => Made): Paced<Made[]> {
+  const made: Made[] = [];
+  for (const item of items) if (made.push(make(item)) % ITEMS_A_PIECE === 0) yield;
+  return made;
+}
+
+export function* filterPaced<Item>(items: Iterable<Item>, stays: (item: Item) => boolean): Paced<Item[]> {
+  const kept: Item[] = [];
+  yield* forEachPaced(items, (item) => stays(item) && kept.push(item));
+  return kept;
+}
+
+/** Equal ones keep their order. A merge sort. */
+export function* sortPaced<Item>(items: readonly Item[], compare: (a: Item, b: Item) => number): Paced<Item[]> {
+  if (items.length <= ITEMS_A_PIECE) return items.toSorted(compare);
+  const half = items.length >> 1;
+  const lower = yield* sortPaced(items.slice(0, half), compare);
+  yield;
+  const upper = yield* sortPaced(items.slice(half), compare);
+  let [i, j] = [0, 0];
+  return yield* mapPaced(items, () => {
+    const [one, other] = [lower[i] as Item, upper[j] as Item];
+    const isLower = j === upper.length || (i < lower.length && compare(one, other) <= 0);
+    if (isLower) i++;
+    else j++;
+    return isLower ? one : other;
+  });
+}
+
+/** All pieces at once. */
+export function finished<Result>(pieces: Generator<undefined, Result, undefined>): Result {
+  let next = pieces.next();
+  while (next.done !== true) next = pieces.next();
+  return next.value;
+}
+
+/** For one piece of work that takes many turns. */
+export class Pace {
+  private sinceMs = performance.now();
+
+  /** Lets others have their turn if it has gone on for some milliseconds. */
+  async pause(): Promise<void> {
+    if (performance.now() - this.sinceMs < TURN_MS) return;
+    await nextTurn();
+    this.sinceMs = performance.now();
+  }
+
+  async through<Result>(pieces: Generator<undefined, Result, undefined>): Promise<Result> {
+    let next = pieces.next();
+    for (; next.done !== true; next = pieces.next()) await this.pause();
+    return next.value;
+  }
+}
