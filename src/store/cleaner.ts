@@ -75,16 +75,16 @@ export class Cleaner {
     [this.victimNumber = 0, this.victimSerial = 0, this.offset = 0, this.movedBytesTotal = 0] = position;
   }
 
-  /** Works for about `budgetBytes` of moves, if there is need. */
-  step(budgetBytes: number): void {
+  /** Works for about `budgetBytes` of moves, if there is need. False if there was less to do. */
+  step(budgetBytes: number): boolean {
     let budget = budgetBytes;
     while (budget > 0 && this.cap.mayClean && this.isWantedNow) {
       const victim = this.currentVictim();
-      if (victim === undefined) return;
-      const spent = this.clean(victim, budget);
-      if (spent < 0) return;
+      const spent = victim === undefined ? -1 : this.clean(victim, budget);
+      if (spent < 0) return false;
       budget -= spent;
     }
+    return budget <= 0;
   }
 
   /** As `step`, in one segment, when nobody writes. False if there is nothing to do. */

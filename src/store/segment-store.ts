@@ -74,7 +74,7 @@ export class SegmentStore {
   private readonly makeSpaceFor = (sizeBytes: number): void => this.room.makeSpace(sizeBytes);
   /** The largest time seen. */
   private clock = 0;
-  /** While a change has to be one step for those who follow it: cleaning is left to the next one, which does it for `owedBytes` more. */
+  /** While a change has to be one step for those who follow it: cleaning is left to `catchUp`, which does it for `owedBytes`. */
   leavesCleaning = false;
   private owedBytes = 0;
 
@@ -578,11 +578,20 @@ export class SegmentStore {
     this.values.replace(key, to, tag, expiresAtMs > 0 ? totalBytes : 0, this.clock);
   }
 
+  get owesCleaning(): boolean {
+    return this.owedBytes > 0;
+  }
+
+  /** Does some of the cleaning that was left, about `budgetBytes` of moves. */
+  catchUp(budgetBytes: number): void {
+    const bytes = Math.min(this.owedBytes, budgetBytes / CLEANING_PER_BYTE);
+    this.owedBytes = this.cleaner.step(bytes * CLEANING_PER_BYTE) ? this.owedBytes - bytes : 0;
+    this.cap.settle();
+  }
+
   private tidy(writtenBytes: number): void {
-    this.owedBytes += writtenBytes + CHANGE_BYTES;
-    if (this.leavesCleaning) return;
-    this.cleaner.step(this.owedBytes * CLEANING_PER_BYTE);
-    this.owedBytes = 0;
+    if (this.leavesCleaning) return void (this.owedBytes += writtenBytes + CHANGE_BYTES);
+    this.cleaner.step((writtenBytes + CHANGE_BYTES) * CLEANING_PER_BYTE);
     this.expirer.step(this.clock, EXPIRY_PER_WRITE_BYTES);
     this.cap.settle();
   }

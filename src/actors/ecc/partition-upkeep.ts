@@ -72,9 +72,10 @@ export class PartitionUpkeep {
     this.repack();
     if (this.rest.isDue) this.rest.onShrunk(this.parts.change(() => this.rest.shrink()).index);
     const { store } = this.parts.primary;
+    if (store.owesCleaning) this.parts.change(() => store.catchUp(STEP_BYTES));
     const nowMs = this.parts.wallMs();
-    if (store.expirer.dueMs > nowMs && !store.hasToEvict) return false;
-    return this.parts.change(() => store.tick(nowMs, STEP_BYTES)).index > 0;
+    if (store.expirer.dueMs > nowMs && !store.hasToEvict) return store.owesCleaning;
+    return this.parts.change(() => store.tick(nowMs, STEP_BYTES)).index > 0 || store.owesCleaning;
   }
 
   private tellRoom(): void {

@@ -76,3 +76,24 @@ test('an old dictionary is needed until all is committed that stood in the log w
   served.commit();
   expect(service.upkeep.packedFrom).toBe(2);
 });
+
+test('what transactions leave to be cleaned is done in steps, and not by the next plain write', () => {
+  const { store } = served.primary;
+  const { table } = store.partition;
+  // As a real primary has it during each of them.
+  store.leavesCleaning = true;
+  for (let i = 0; i < 1_500; i++) {
+    const key = Buffer.from(`key-${i % 2 === 0 ? 'hot' : i % 600}`);
+    const write = { key, value: Buffer.alloc(900), lifetime: FOREVER, condition: ALWAYS, returnOld: false };
+    served.committed({ type: 'transaction', key, unchanged: [], requests: [{ type: 'set', ...write }] });
+  }
+  store.leavesCleaning = false;
+  const { writtenBytes } = table;
+  expect(table.liveBytes).toBeLessThan(writtenBytes / 4);
+  served.committed(set('1'));
+  expect(table.writtenBytes).toBeGreaterThan(0.9 * writtenBytes);
+  let steps = 1;
+  for (; served.service.upkeep.step(); steps++) served.committed(set('1'));
+  expect(steps).toBeGreaterThan(1);
+  expect(table.liveBytes).toBeGreaterThan(0.7 * table.writtenBytes);
+});
