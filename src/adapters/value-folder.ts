@@ -20,9 +20,15 @@ const UNFLUSHED_BYTES = 8 * BATCH_BYTES;
 /** Where there is such a flag, a write and its flush are one call to the threads that do them. */
 const FLUSHED = (constants as Partial<typeof constants>).O_DSYNC;
 
+/** Behind a small frame that makes the file longer: the flushes of the next ones then change nothing that the file system has to note. */
+const ZEROS_AHEAD_BYTES = 1024 * 1024;
+const SMALL_FRAME_BYTES = ZEROS_AHEAD_BYTES / 8;
+
 interface OpenJournal {
   readonly number: number;
   readonly file: FileHandle;
+  /** As far as it has been written since it was opened. */
+  length: number;
 }
 
 export class ValueFolder implements ValueDisk {
@@ -64,9 +70,12 @@ export class ValueFolder implements ValueDisk {
 
   writeJournal(number: number, offset: number, frame: Uint8Array): Promise<void> {
     return this.inLine('journal', async () => {
-      const { file } = this.journal?.number === number ? this.journal : await this.openJournal(number);
-      await writeAll(file, frame, offset);
-      if (FLUSHED === undefined) await file.datasync();
+      const journal = this.journal?.number === number ? this.journal : await this.openJournal(number);
+      const makesRoom = offset + frame.length > journal.length && frame.length < SMALL_FRAME_BYTES;
+      const bytes = makesRoom ? Buffer.concat([frame], frame.length + ZEROS_AHEAD_BYTES) : frame;
+      await writeAll(journal.file, bytes, offset);
+      if (FLUSHED === undefined) await journal.file.datasync();
+      journal.length = Math.max(journal.length, offset + bytes.length);
     });
   }
 
@@ -181,7 +190,7 @@ export class ValueFolder implements ValueDisk {
       await file.close();
       throw error;
     });
-    return (this.journal = { number, file });
+    return (this.journal = { number, file, length: 0 });
   }
 
   private async closeJournal(): Promise<void> {

@@ -2,7 +2,7 @@
  * A file of the journal of a node in ecc mode: what it has taken into its logs since the images of its groups were cut. On disk, so a change takes a
  * new format number. Integers are varints; a list is its length and its items.
  *
- *   file    := frame*                                            one for each flush
+ *   file    := frame* zeros                                      a frame for each flush
  *   frame   := offset(4 bytes) length(4 bytes) hash(4 bytes) record*, filled up with zeros to a multiple of 4
  *   head    := 1 format(1 byte) m previousBytes                  first in each file; the length of the file before it
  *   lives   := 2 mapIndex (incarnation isWhole(1 byte))*         whose journal it is, as maps from that one on name them; the last one counts
