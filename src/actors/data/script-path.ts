@@ -186,6 +186,11 @@ export class ScriptPath {
   }
 }
 
-function keysOf({ request }: PendingScript): readonly string[] {
-  return request.requests.map(({ key }) => toLatin1(key));
+/** One that waits is looked at in every turn. */
+const KEYS = new WeakMap<PendingScript, readonly string[]>();
+
+function keysOf(pending: PendingScript): readonly string[] {
+  const keys = KEYS.get(pending) ?? pending.request.requests.map(({ key }) => toLatin1(key));
+  KEYS.set(pending, keys);
+  return keys;
 }
