@@ -3,10 +3,11 @@
  * (replication/journal-codec.ts), which only its owner may read. An image has its name only once it is whole and flushed, so a stop that is cut short
  * leaves the groups that were done.
  */
-import { closeSync, constants, fdatasyncSync, fstatSync, openSync, readSync } from 'node:fs';
+import { closeSync, constants, fdatasyncSync, fstatSync, openSync, readSync, write } from 'node:fs';
 import { mkdir, open, readdir, rename, rm, stat, statfs, type FileHandle } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
+import { promisify } from 'node:util';
 import type { ValueDisk } from '../actors/ecc/disk/value-disk.js';
 import type { ImageSource } from '../replication/image-codec.js';
 
@@ -225,11 +226,14 @@ function* batchesOf(pieces: Iterable<Uint8Array>): Generator<Uint8Array, void> {
   yield batch.subarray(0, length);
 }
 
+/** Costs less than the method of a FileHandle, which counts with a thousand flushes a second. */
+const writeTo = promisify(write);
+
 /** A disk that fills takes a part, and says why only when it is given the rest. */
 async function writeAll(file: FileHandle, bytes: Uint8Array, offset: number): Promise<void> {
   if (bytes.length === 0) await nextTurn();
   for (let done = 0; done < bytes.length;) {
-    done += (await file.write(bytes, done, bytes.length - done, offset + done)).bytesWritten;
+    done += (await writeTo(file.fd, bytes, done, bytes.length - done, offset + done)).bytesWritten;
   }
 }
 

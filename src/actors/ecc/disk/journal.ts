@@ -218,7 +218,13 @@ export class Journal {
   private flushSoon(): void {
     if (this.isDue) return;
     this.isDue = true;
-    if (this.underWay === undefined) this.parts.scheduler.whenGathered(this.flushIfDue);
+    if (this.underWay === undefined) this.flushBehindGroups();
+  }
+
+  /** Primaries close their entries when the turn is gathered: these would else need a flush of their own. */
+  private flushBehindGroups(): void {
+    const { scheduler } = this.parts;
+    scheduler.whenGathered(() => scheduler.whenGathered(this.flushIfDue));
   }
 
   private readonly flushIfDue = (): void => {
@@ -283,8 +289,8 @@ export class Journal {
     if (saysWhole !== undefined) this.promised = saysWhole ? 'always' : 'everysec';
     if (saysWhole === false && this.flushing === 'everysec' && !this.owesLives) this.maySayWhole = false;
     for (const log of logs) log.endFlush();
-    const groups = new Set([...logs, ...this.touched].map(({ group }) => group));
-    if (this.isDue) this.parts.scheduler.whenGathered(this.flushIfDue);
+    const groups = new Set((this.isWaitedFor ? logs : [...logs, ...this.touched]).map(({ group }) => group));
+    if (this.isDue) this.flushBehindGroups();
     else if (this.touched.size > 0) this.planFlush();
     this.parts.onFlushed(groups);
   }
