@@ -139,15 +139,18 @@ export class EccMode implements SimMode, EccCluster {
     this.oracle = new LossOracle(world, this);
     this.caps = new CapChecker(this, world.faults);
     this.evictions = new Evictions(world, this.keysToRead);
-    this.logs = new LogChecker(this, ({ group, name }, entry) => {
+    this.logs = new LogChecker(this, ({ group, name }, entry, index) => {
       this.census.onCommitted(group, entry);
-      this.evictions.onCommitted(name, entry);
+      this.evictions.onCommitted(name, entry, index);
       this.sealed.onCommitted(name, entry);
     });
     this.powerCuts = new PowerCuts({
       ...{ world, cluster: this, folders: this.folders, logs: this.logs, oracle: this.oracle },
       plane: (host) => this.planes.get(host),
-      onUndone: (name, index) => this.states.undoBehind(name, index),
+      onUndone: (name, index) => {
+        this.states.undoBehind(name, index);
+        this.evictions.undoBehind(name, index);
+      },
     });
     this.mishaps = eccMishaps(this);
     this.losses = new DeclaredLosses(world, this, this.keysToRead);

@@ -21,6 +21,9 @@ interface Placed {
   readonly key: string;
   /** Records of its value, itself included, if it is the first of them; 0 for a fragment. */
   readonly records: number;
+  /** Of the entry, and what lay there before it: that is there again when the entry is undone. */
+  readonly index: number;
+  readonly before: Placed | undefined;
 }
 
 export class Evictions {
@@ -37,19 +40,32 @@ export class Evictions {
   }
 
   /** The next entry of partition `name` is committed. */
-  onCommitted(name: string, entry: Uint8Array): void {
+  onCommitted(name: string, entry: Uint8Array, index: number): void {
     const placed = this.placed.get(name) ?? new Map<Location, Placed>();
     this.placed.set(name, placed);
+    const place = (to: Location, record: Uint8Array): void =>
+      void placed.set(to, { ...this.read(record), index, before: placed.get(to) });
     visitEntry(entry, {
-      put: (to, _tag, _supersedes, record) => void placed.set(to, this.read(record)),
-      move: (to, _from, _tag, record) => void placed.set(to, this.read(record)),
+      put: (to, _tag, _supersedes, record) => place(to, record),
+      move: (to, _from, _tag, record) => place(to, record),
       remove: (records, reason) => {
         if (reason === 'evict') this.onEvicted(name, placed, records);
       },
     });
   }
 
-  private read(record: Uint8Array): Placed {
+  /** What is behind `index` is committed no more. */
+  undoBehind(name: string, index: number): void {
+    const placed = this.placed.get(name) ?? new Map<Location, Placed>();
+    for (const [location, newest] of placed) {
+      let left: Placed | undefined = newest;
+      while (left !== undefined && left.index > index) left = left.before;
+      if (left === undefined) placed.delete(location);
+      else placed.set(location, left);
+    }
+  }
+
+  private read(record: Uint8Array): Pick<Placed, 'key' | 'records'> {
     const { view } = this;
     view.read(record, 0);
     const key = Buffer.from(view.key()).toString('latin1');
@@ -66,7 +82,7 @@ export class Evictions {
     if (key === undefined || !found.every(isOfKey)) {
       this.world.invariants.fail(
         'an eviction ends a value that is there',
-        `partition ${name}: ${JSON.stringify(found)}`,
+        `partition ${name}: ${JSON.stringify(found, ['key', 'records', 'index'])}`,
       );
       return;
     }

@@ -41,11 +41,11 @@ export class LogChecker {
   private readonly durable = new Map<string, number>();
   /** By member and partition: the last index of a life that has ended. */
   private readonly lastWords = new Map<string, number>();
-  private readonly onCommitted: (partition: PartitionSeen, entry: Uint8Array) => void;
+  private readonly onCommitted: (partition: PartitionSeen, entry: Uint8Array, index: number) => void;
   private committedCount = 0;
 
   /** @param onCommitted called with each entry of a partition, in the turn in which the first member holds it committed. */
-  constructor(cluster: EccCluster, onCommitted: (partition: PartitionSeen, entry: Uint8Array) => void) {
+  constructor(cluster: EccCluster, onCommitted: (partition: PartitionSeen, entry: Uint8Array, index: number) => void) {
     this.cluster = cluster;
     this.onCommitted = onCommitted;
   }
@@ -106,7 +106,8 @@ export class LogChecker {
       const entry = log.entryAt(index);
       const known = entry === undefined ? (track.seen.get(index) ?? track.arrived.get(index)) : seenAs(entry);
       track.seen.delete(index);
-      if (known !== undefined && this.commit(life, name, index, known.digest)) this.onCommitted(partition, known.bytes);
+      if (known !== undefined && this.commit(life, name, index, known.digest))
+        this.onCommitted(partition, known.bytes, index);
     }
     track.appliedIndex = state.appliedIndex;
     track.arrived.clear();
