@@ -129,6 +129,7 @@ export class Evictor {
    */
   evictColdest(isLastResort: boolean, mostTouched = MAX_SPARED_BYTES): number {
     const spared: Spared = { touched: 0, headless: 0, kept: 0, passed: new Set() };
+    const openedBefore = this.store.table.opened;
     for (;;) {
       const segment = this.currentSegment() ?? this.oldest(isLastResort, spared.passed ?? NO_NUMBERS);
       if (segment === undefined || (spared.passed?.size ?? 0) > MAX_PASSED) {
@@ -139,7 +140,9 @@ export class Evictor {
       }
       // Under a cap of the node, no more is moved at once than the log has room for (memory-reserve.ts); the next call goes on there.
       const mostHeadless = this.cap.isLimited ? Infinity : segment.length;
-      const bytes = this.endNextIn(segment, spared, mostTouched, mostHeadless);
+      // What this call has spared already is not spared again: each round would hold a block until its release is committed.
+      const hasComeRound = this.cap.isOfNode && segment.serial > openedBefore;
+      const bytes = this.endNextIn(segment, spared, hasComeRound ? 0 : mostTouched, mostHeadless);
       if (bytes === LASTS) return Math.ceil(segment.length * LOOKED_THROUGH_SHARE);
       if (bytes === IN_USE) {
         spared.passed?.add(segment.number);

@@ -94,6 +94,21 @@ describe('with lru, a step', () => {
   });
 });
 
+it('the only value of a partition is spared once, and does not go round from segment to segment', () => {
+  let moves: CountingMoves | undefined;
+  const store = smallStore({ policy: 'lru', intercept: (partition) => (moves = new CountingMoves(partition)) });
+  store.cap.share({
+    ...{ isTight: true, isAmple: false, mayClean: true, isReleasing: false },
+    ...{ mayOpenForMoves: () => true, frees: () => true, isShared: () => false },
+  });
+  const valueBytes = SMALL_LAYOUT.largestBytes;
+  store.set(bytes('only'), patterned(valueBytes, 1), 1, 0);
+  store.touch(bytes('only'));
+  const { liveBytes } = store.partition.table;
+  expect(store.evictor.evictColdest(true)).toBeGreaterThan(0);
+  expect(moves?.movedBytes).toBeLessThanOrEqual(liveBytes);
+});
+
 it('a bit that flips in the length of a dead record, while its segment is being cleaned, ends that', () => {
   const store = smallStore();
   const { partition, cleaner } = store;
