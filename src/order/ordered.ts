@@ -70,6 +70,10 @@ export class Ordered<Question, Answer> {
     return new Ordered(store, options, yield* store.get(ROOT));
   }
 
+  get isSaved(): boolean {
+    return this.changed.size === 0;
+  }
+
   /** Those from place `from` to `to`, which is excluded. */
   *slice(from: number, to: number): Generator<Question, Uint8Array[], Answer> {
     const found: Uint8Array[] = [];

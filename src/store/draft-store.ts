@@ -2,7 +2,7 @@
  * Some keys as a script or a transaction sees them: requests are tried out by the rules of the store (commands/), and change nothing there. What has come
  * of them all is told at the end, as requests that do the same to keys which are still as they were seen. Each field is written once.
  */
-import { toLatin1 } from '../base/bytes.js';
+import { EMPTY_BYTES, toLatin1 } from '../base/bytes.js';
 import { DcacheError } from '../base/errors.js';
 import { applyChange, namesOf } from './commands/change-hash.js';
 import type { RequestOf, ValueWriteCommand } from './commands/command.js';
@@ -181,6 +181,8 @@ export class DraftStore {
     if (content === undefined) return { type: 'get', value: null, version: 0 };
     if (hash?.type !== 'any' && fields?.of !== (hash && (hash.of ?? 'hash'))) return wrongType(fields?.of);
     if (fields !== undefined && hash !== undefined) {
+      if (hash.type === 'fields' && hash.names.length === 0)
+        return { type: 'get', value: EMPTY_BYTES, version, shelf: fields };
       if (hash.type === 'all' || hash.type === 'any') key.checkSize();
       return { type: 'get', value: fields.answer(hash), version };
     }

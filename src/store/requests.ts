@@ -296,7 +296,14 @@ export function pinning(request: GetRequest): GetRequest {
 
 export type ReadReply =
   /** `value` is null when the key does not exist; `version` is 0 then. */
-  | { readonly type: 'get'; readonly value: Uint8Array | null; readonly version: number; readonly miss?: string }
+  | {
+      readonly type: 'get';
+      readonly value: Uint8Array | null;
+      readonly version: number;
+      readonly miss?: string;
+      /** Of a draft, to a question about no fields. */
+      readonly shelf?: Shelf;
+    }
   /** To a get with `pin`. Whoever has it releases the value, or hands it on (`releaseReply`). */
   | { readonly type: 'pinned'; readonly value: PinnedValue; readonly version: number }
   | {
@@ -318,6 +325,13 @@ export type ReadReply =
   /** `marked`: those of other databases, which `keys` leaves out, if there are any. */
   | { readonly type: 'count'; readonly keys: number; readonly marked?: MarkedCounts }
   | Rejection;
+
+/** Where a command may leave what it has made of a collection in a draft, for the next one. */
+export interface Shelf {
+  /** Rises with each change of a field. */
+  readonly changeCount: number;
+  opened: unknown;
+}
 
 /** What most gets are answered: a copy of the value. */
 export type GetReply = Extract<ReadReply, { readonly type: 'get' }>;

@@ -8,7 +8,7 @@ import type { Collection } from '../collection.js';
 import type { ChangedFields } from '../commands/change-hash.js';
 import { encodeFields, type Field, fieldBytes, fieldsIn } from '../hashes/fields.js';
 import { encodeAny, encodeValues, pageIn, pageOf, valuesIn } from '../hashes/hash-answers.js';
-import type { HashChange, HashQuestion } from '../requests.js';
+import type { HashChange, HashQuestion, Shelf } from '../requests.js';
 
 /** A collection as the store has it. */
 export interface StoredFields {
@@ -26,7 +26,7 @@ interface KnownField {
   value: Uint8Array | undefined;
 }
 
-export class DraftedFields implements ChangedFields {
+export class DraftedFields implements ChangedFields, Shelf {
   readonly of: Collection;
   /** Undefined: it has begun in the draft. */
   readonly stored: StoredFields | undefined;
@@ -34,6 +34,7 @@ export class DraftedFields implements ChangedFields {
   valueBytes: number;
   /** Fields that were set or removed, each as often as that happened. */
   changeCount = 0;
+  opened: unknown;
   /** By name, in Latin-1; new ones in the order in which they were set. */
   private readonly known = new Map<string, KnownField>();
 

@@ -3,12 +3,12 @@
  * runs where its key is at hand (plan.ts), so nobody sees the middle.
  */
 import { assert } from '../../../base/assert.js';
-import { fromLatin1 } from '../../../base/bytes.js';
+import { bytesEqual, fromLatin1 } from '../../../base/bytes.js';
 import type { Ordered } from '../../../order/ordered.js';
 import type { Collection } from '../../../store/collection.js';
 import type { Field } from '../../../store/hashes/fields.js';
 import { valuesIn } from '../../../store/hashes/hash-answers.js';
-import type { KeyRequest } from '../../../store/requests.js';
+import type { KeyRequest, Shelf } from '../../../store/requests.js';
 import { forEachPaced, ITEMS_A_PIECE } from '../pacing.js';
 import type { KeyAnswer } from '../plan.js';
 
@@ -40,16 +40,54 @@ interface Changes {
   readonly names: Uint8Array[];
 }
 
+/** With more at hand, a command could go through much that its script is not charged for. */
+const MOST_SHELVED_FIELDS = 8;
+
+interface Opened {
+  readonly draft: CollectionDraft;
+  readonly order: Order;
+}
+
+/**
+ * A collection as `open` makes it, or as an earlier command on the same copy of the keys has left it: scripts of queues come back to the same few all the
+ * time, and reading their roots and ends anew is a third of what a command costs.
+ */
+export function* openCollection<Made extends Opened>(
+  key: Uint8Array,
+  of: Collection,
+  open: (draft: CollectionDraft) => Steps<Made>,
+): Steps<Made> {
+  const answer = yield { type: 'get', key, hash: { type: 'fields', names: [], of } };
+  const shelf = answer.type === 'get' ? answer.shelf : undefined;
+  // Only what is opened here is left there, and a collection keeps its kind.
+  const left = shelf?.opened as Made | undefined;
+  if (left?.order.isSaved === true && left.draft.isCurrentFor(key)) return left;
+  const made = yield* open(new CollectionDraft(key, of, shelf));
+  if (shelf !== undefined) shelf.opened = made;
+  return made;
+}
+
 export class CollectionDraft {
   readonly key: Uint8Array;
   readonly of: Collection;
   /** By name, in Latin-1; undefined: there is no such field. */
   private readonly fields = new Map<string, Uint8Array | undefined>();
   private readonly changed = new Set<string>();
+  private readonly shelf: Shelf | undefined;
+  /** The shelf's count when this had all of its changes, and no others. */
+  private knownCount: number | undefined;
 
-  constructor(key: Uint8Array, of: Collection) {
+  constructor(key: Uint8Array, of: Collection, shelf?: Shelf) {
     this.key = key;
     this.of = of;
+    this.shelf = shelf;
+    this.knownCount = shelf?.changeCount;
+  }
+
+  /** Whether another command may go on with it. A collection takes its shelf along when it is renamed. */
+  isCurrentFor(key: Uint8Array): boolean {
+    const isSame = this.knownCount === this.shelf?.changeCount && bytesEqual(this.key, key);
+    return isSame && this.changed.size === 0 && this.fields.size <= MOST_SHELVED_FIELDS;
   }
 
   *get(name: string): Steps<Uint8Array | undefined> {
@@ -81,7 +119,11 @@ export class CollectionDraft {
     if (changed.size > ITEMS_A_PIECE) yield* forEachPaced(changed, (name) => this.addTo(changes, name));
     else for (const name of changed) this.addTo(changes, name);
     changed.clear();
+    const wasCurrent = this.knownCount === this.shelf?.changeCount;
+    // A request may be refused.
+    this.knownCount = undefined;
     for (const request of this.requestsFor(changes)) yield request;
+    if (wasCurrent) this.knownCount = this.shelf?.changeCount;
   }
 
   // Generators take memory for all that they may need, at each call: so the work is done beside them.

@@ -22,7 +22,7 @@ import { ask, type Course, type Plan } from '../plan.js';
 import { type CommandRow, toCommand } from '../planned-command.js';
 import { OK, type Reply } from '../replies.js';
 import { type CourseRow, courseCommand } from './collection-command.js';
-import { CollectionDraft, type Order, type Steps } from './collection-draft.js';
+import { type CollectionDraft, openCollection, type Order, type Steps } from './collection-draft.js';
 import { countIn, Ordered, ROOT_NAME } from '../../../order/ordered.js';
 import { A_STEP, type Removal, removingCommand } from './removal-in-steps.js';
 
@@ -35,16 +35,20 @@ const NO_ARRAY: Reply = { type: 'no-array' };
 export type End = 'left' | 'right';
 
 export class List {
-  private readonly draft: CollectionDraft;
-  private readonly order: Order;
+  /** For `openCollection` alone. */
+  readonly draft: CollectionDraft;
+  readonly order: Order;
 
   private constructor(draft: CollectionDraft, order: Order) {
     this.draft = draft;
     this.order = order;
   }
 
-  static *open(key: Uint8Array): Steps<List> {
-    const draft = new CollectionDraft(key, 'list');
+  static open(key: Uint8Array): Steps<List> {
+    return openCollection(key, 'list', List.read);
+  }
+
+  private static *read(this: void, draft: CollectionDraft): Steps<List> {
     return new List(draft, yield* Ordered.open(draft, { isSorted: false }));
   }
 

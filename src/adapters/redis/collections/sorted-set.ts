@@ -7,7 +7,7 @@
  * The bytes of scores compare as the numbers do: a double without its sign does, as an integer.
  */
 import { concatBytes, fromLatin1, toLatin1 } from '../../../base/bytes.js';
-import { CollectionDraft, type Order, type Steps } from './collection-draft.js';
+import { type CollectionDraft, openCollection, type Order, type Steps } from './collection-draft.js';
 import { Ordered } from '../../../order/ordered.js';
 import { ITEMS_A_PIECE, mapPaced } from '../pacing.js';
 
@@ -57,8 +57,9 @@ export function memberIn(field: Uint8Array): Uint8Array | undefined {
 
 export class SortedSet {
   readonly key: Uint8Array;
-  private readonly draft: CollectionDraft;
-  private readonly order: Order;
+  /** For `openCollection` alone. */
+  readonly draft: CollectionDraft;
+  readonly order: Order;
 
   private constructor(draft: CollectionDraft, order: Order) {
     this.key = draft.key;
@@ -66,8 +67,11 @@ export class SortedSet {
     this.order = order;
   }
 
-  static *open(key: Uint8Array): Steps<SortedSet> {
-    const draft = new CollectionDraft(key, 'zset');
+  static open(key: Uint8Array): Steps<SortedSet> {
+    return openCollection(key, 'zset', SortedSet.read);
+  }
+
+  private static *read(this: void, draft: CollectionDraft): Steps<SortedSet> {
     return new SortedSet(draft, yield* Ordered.open(draft, { isSorted: true }));
   }
 

@@ -8,7 +8,7 @@
 import { ByteReader } from '../../../base/byte-reader.js';
 import { ByteWriter } from '../../../base/byte-writer.js';
 import { bytesEqual, ByteSlab, toLatin1 } from '../../../base/bytes.js';
-import { CollectionDraft, type Order, type Steps } from './collection-draft.js';
+import { type CollectionDraft, openCollection, type Order, type Steps } from './collection-draft.js';
 import { Ordered, ROOT_NAME } from '../../../order/ordered.js';
 import { mapPaced } from '../pacing.js';
 import { Group } from './stream-group.js';
@@ -38,8 +38,9 @@ export class Stream {
   added = 0;
   /** It may be there without entries. */
   isThere = false;
-  private readonly draft: CollectionDraft;
-  private readonly order: Order;
+  /** For `openCollection` alone. */
+  readonly draft: CollectionDraft;
+  readonly order: Order;
   private readonly groupNumbers = new Map<string, number>();
   private nextGroup = 0;
 
@@ -49,8 +50,11 @@ export class Stream {
     this.order = order;
   }
 
-  static *open(key: Uint8Array): Steps<Stream> {
-    const draft = new CollectionDraft(key, 'stream');
+  static open(key: Uint8Array): Steps<Stream> {
+    return openCollection(key, 'stream', Stream.read);
+  }
+
+  private static *read(this: void, draft: CollectionDraft): Steps<Stream> {
     yield* draft.read([STATE, GROUPS, toLatin1(ROOT_NAME)]);
     const stream = new Stream(draft, yield* Ordered.open(draft, { isSorted: true, keyBytes: ID_BYTES }));
     const state = yield* draft.get(STATE);
