@@ -353,12 +353,10 @@ export class Values {
 
   /** Calls `visit` with the location of each fragment in order, with the fragment in `store.found`. */
   eachFragment(head: RecordView, visit: (location: Location) => void): void {
-    const records = recordsUnder(this.store, head);
-    for (const number of records.withContent()) {
-      const location = records.find(number);
+    recordsUnder(this.store, head).eachWithContent((location) => {
       assert(location !== 0, 'every fragment of a value is in the index');
       visit(location);
-    }
+    });
   }
 
   private collectFragments(head: RecordView, refs: RecordRefs): void {

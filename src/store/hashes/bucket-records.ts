@@ -61,13 +61,13 @@ export class NumberedRecords {
     return this.partition.hash.fragmentTag(this.homeTag, this.run, number);
   }
 
-  /** Numbers of those whose values, one behind the other, are the whole. */
-  withContent(): readonly number[] {
-    return Array.from({ length: this.count }, (_, number) => number);
+  /** Finds those whose values, one behind the other, are the whole. */
+  eachWithContent(visit: (location: Location) => void): void {
+    for (let number = 0; number < this.count; number++) visit(this.find(number));
   }
 
   all(): readonly number[] {
-    return this.withContent();
+    return Array.from({ length: this.count }, (_, number) => number);
   }
 }
 
@@ -90,18 +90,30 @@ export class BucketRecords extends NumberedRecords {
     return pieces === 0 ? [own] : Array.from({ length: 1 + pieces }, (_, piece) => numberOf(bucket, piece));
   }
 
-  /** Those of them that have its fields. */
-  withFieldsOf(bucket: number): readonly number[] {
-    const numbers = this.ofBucket(bucket);
-    return numbers.length === 1 || this.listed.has(bucket) ? numbers : numbers.slice(1);
+  /** Finds them, each once: a whole collection has a hundred thousand. `visit` is called with `partition` as the search has left it. */
+  eachOf(bucket: number, visit: (location: Location, number: number, hasFields: boolean) => void): void {
+    if (this.listed.has(bucket)) {
+      for (const number of this.ofBucket(bucket)) visit(this.find(number), number, true);
+      return;
+    }
+    const own = this.find(numberOf(bucket));
+    const pieces = own === 0 ? 0 : pieceCountIn(this.partition.found);
+    visit(own, numberOf(bucket), pieces === 0);
+    for (let piece = 1; piece <= pieces; piece++) {
+      const number = numberOf(bucket, piece);
+      visit(this.find(number), number, true);
+    }
   }
 
-  override withContent(): readonly number[] {
-    return super.withContent().flatMap((bucket) => this.withFieldsOf(bucket));
+  override eachWithContent(visit: (location: Location) => void): void {
+    const visitFields = (location: Location, _: number, hasFields: boolean): void => {
+      if (hasFields) visit(location);
+    };
+    for (let bucket = 0; bucket < this.count; bucket++) this.eachOf(bucket, visitFields);
   }
 
   override all(): readonly number[] {
-    const numbers = super.withContent().flatMap((bucket) => this.ofBucket(bucket));
+    const numbers = super.all().flatMap((bucket) => this.ofBucket(bucket));
     return this.hasSignpost ? [...numbers, SIGNPOST] : numbers;
   }
 }

@@ -115,18 +115,21 @@ export class StoredHash implements BucketSource, HashCounts {
   /** Whether a part of the bucket is nowhere. */
   hasLost(bucket: number): boolean {
     const { partition, records } = this;
-    return records?.ofBucket(bucket).some((number) => records.find(number) === 0 && partition.unsettled === 0) ?? false;
+    let hasLost = false;
+    records?.eachOf(bucket, (location) => {
+      hasLost ||= location === 0 && partition.unsettled === 0;
+    });
+    return hasLost;
   }
 
   /** Tags of the records of a bucket that are not. */
   unreadableTags(bucket: number): readonly number[] {
     const { partition, records } = this;
-    if (records === undefined) return [];
-    const unreadable = records.ofBucket(bucket).filter((number) => {
-      const location = records.find(number);
-      return location === 0 || !partition.isReadable(location);
+    const tags: number[] = [];
+    records?.eachOf(bucket, (location, number) => {
+      if (location === 0 || !partition.isReadable(location)) tags.push(records.tagOf(number));
     });
-    return unreadable.map((number) => records.tagOf(number));
+    return tags;
   }
 
   /** Borrowed if it is one record. */
@@ -136,12 +139,11 @@ export class StoredHash implements BucketSource, HashCounts {
     if (records === undefined) return this.fields;
     if (records.find(numberOf(bucket)) === 0) return undefined;
     if (pieceCountIn(found) === 0 && head?.pieces.has(bucket) !== true) return found.value();
-    const pieces: Uint8Array[] = [];
-    for (const number of records.withFieldsOf(bucket)) {
-      if (records.find(number) === 0) return undefined;
-      pieces.push(found.value());
-    }
-    return concatBytes(pieces);
+    const pieces: (Uint8Array | undefined)[] = [];
+    records.eachOf(bucket, (location, _, hasFields) => {
+      if (hasFields) pieces.push(location === 0 ? undefined : found.value());
+    });
+    return pieces.every((piece) => piece !== undefined) ? concatBytes(pieces) : undefined;
   }
 }
 
