@@ -122,6 +122,13 @@ const TRIALS: readonly Trial[] = [
   { name: 'DUMP of a hash', on: 'a hash', act: (redis) => redis.dumpBuffer('hash') },
   { name: 'HGETALL', on: 'a hash', act: (redis) => redis.hgetallBuffer('hash') },
   { name: 'DEL of a hash', on: 'a hash', act: (redis) => redis.del('hash'), ends: true },
+  {
+    name: 'ZADD of 500 members, 200 in a pipeline',
+    on: 'nothing',
+    act: (redis) =>
+      each(100_000, 500, (at) => redis.call('ZADD', KEY, ...numbers(at).flatMap((n) => [`${n}`, memberOf(n)]))),
+    ends: true,
+  },
   ...commandsOn('a set', [`SMEMBERS ${KEY}`, `SUNIONSTORE ${OTHER} ${KEY}`, `SRANDMEMBER ${KEY} 100000`]),
   ...commandsOn('a sorted set', [`ZRANGE ${KEY} 0 -1`, `DUMP ${KEY}`, `ZUNIONSTORE ${OTHER} 1 ${KEY}`]),
   ...commandsOn('a sorted set', [`ZREMRANGEBYSCORE ${KEY} 5 +inf`]),

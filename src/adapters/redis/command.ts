@@ -62,8 +62,11 @@ export interface Command {
   readonly plan?: ((args: readonly Buffer[]) => Plan) | undefined;
   /** Of commands about single keys that have no plan: how they go where their keys are at hand, in scripts and transactions. */
   readonly course?: (args: readonly Buffer[]) => Course;
-  /** Of one with a course that is too much for one step: comes to the same in several. Undefined: not with these words. */
-  readonly inSteps?: (client: RedisClient, ask: Ask, args: readonly Buffer[]) => Promise<Reply> | undefined;
+  /** Of one with a course that is too much for one step: comes to the same in several, if its words allow that. */
+  readonly inSteps?: {
+    readonly suits: (args: readonly Buffer[]) => boolean;
+    readonly run: (client: RedisClient, ask: Ask, args: readonly Buffer[]) => Promise<Reply>;
+  };
   /** Of one with a course that is about other keys than those among its words. */
   readonly keysOf?: (args: readonly Buffer[]) => readonly Buffer[];
 }

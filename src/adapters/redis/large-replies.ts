@@ -68,12 +68,15 @@ export function* joined(value: PinnedValue): Paced<Uint8Array> {
   let at = 0;
   let copiedBytes = 0;
   for (const part of value.parts) {
-    whole.set(part, at);
-    at += part.length;
-    copiedBytes += part.length;
-    if (copiedBytes < COPIED_BYTES_A_PIECE) continue;
-    copiedBytes = 0;
-    yield;
+    for (let from = 0; from < part.length; from += COPIED_BYTES_A_PIECE) {
+      const piece = part.length > COPIED_BYTES_A_PIECE ? part.subarray(from, from + COPIED_BYTES_A_PIECE) : part;
+      whole.set(piece, at);
+      at += piece.length;
+      copiedBytes += piece.length;
+      if (copiedBytes < COPIED_BYTES_A_PIECE) continue;
+      copiedBytes = 0;
+      yield;
+    }
   }
   value.release();
   return whole;

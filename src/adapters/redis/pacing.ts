@@ -10,6 +10,8 @@ export type Paced<Result> = Generator<undefined, Result, unknown>;
 /** Between two pauses: a millisecond or two of work, of code that is not compiled yet as well. */
 export const ITEMS_A_PIECE = 2_000;
 const TURN_MS = 4;
+/** More than a command that has another way goes through in one step (scripts/script-runner.ts). */
+const MANY_ITEMS = 30_000;
 
 export function* forEachPaced<Item>(items: Iterable<Item>, take: (item: Item) => unknown): Paced<void> {
   let count = 0;
@@ -17,6 +19,12 @@ export function* forEachPaced<Item>(items: Iterable<Item>, take: (item: Item) =>
     take(item);
     if (++count % ITEMS_A_PIECE === 0) yield;
   }
+}
+
+/** Pauses as work on so many items would, before any is done: who can do it in several steps instead gives up at no cost. */
+export function* announce(items: number): Paced<void> {
+  if (items < MANY_ITEMS) return;
+  for (let left = items; left > 0; left -= ITEMS_A_PIECE) yield;
 }
 
 export function* mapPaced<Item, Made>(items: Iterable<Item>, make: (item: Item) => Made): Paced<Made[]> {

@@ -16,6 +16,8 @@ export interface ProgramInTurn<Result> extends Script {
   readonly keys: readonly Uint8Array[];
   /** It uses no other key than its first: what concerns others goes by. */
   readonly usesOneKey: boolean;
+  /** How many arguments it has: each may be an element to add or remove. */
+  readonly words: number;
   /** As in a batch. */
   readonly digest: string;
   /** What comes of what it has told in a batch. */
@@ -34,6 +36,7 @@ interface Waiting {
 
 /** Some milliseconds of work, where they are those of a queue. */
 const MOST_PROGRAMS = 64;
+const MOST_WORDS = 1_000;
 const MOST_BYTES = LIMITS.maxTransactionBytes / 4;
 /** Nothing is done, perhaps because of one of them only. */
 const REFUSALS: readonly ErrorCode[] = [
@@ -78,6 +81,7 @@ class Batch {
   readonly key: Uint8Array;
   private readonly all: Waiting[] = [];
   private bytes = 0;
+  private words = 0;
 
   constructor(key: Uint8Array) {
     this.key = key;
@@ -87,7 +91,8 @@ class Batch {
   add(waiting: Waiting): boolean {
     const { length } = this.all;
     this.bytes += waiting.program.program.length;
-    if (length === MOST_PROGRAMS || (length > 0 && this.bytes > MOST_BYTES)) return false;
+    this.words += waiting.program.words;
+    if (length === MOST_PROGRAMS || (length > 0 && (this.bytes > MOST_BYTES || this.words > MOST_WORDS))) return false;
     this.all.push(waiting);
     return true;
   }

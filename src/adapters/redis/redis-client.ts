@@ -2,7 +2,6 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { RpcServer } from '../../actors/rpc-server.js';
 import { EMPTY_BYTES } from '../../base/bytes.js';
-import { LIMITS } from '../../base/limits.js';
 import { DEFAULT_USER } from '../../cluster/users.js';
 import type { Visitor } from '../../service/access.js';
 import type { NumberedPage } from '../../service/numbered-scan.js';
@@ -13,6 +12,7 @@ import { keyIn, nameOf } from '../../store/databases.js';
 import type { SeenKey } from '../../store/requests.js';
 import type { ScriptEngine } from '../../store/scripts.js';
 import type { PubSub } from '../pubsub/pubsub.js';
+import { ITEMS_A_PIECE } from './pacing.js';
 import type { Plan } from './plan.js';
 import type { Protocol, Reply } from './replies.js';
 import type { ScriptTexts } from './scripts/script-texts.js';
@@ -172,7 +172,7 @@ export class RedisClient {
   async *keys(database: number, prefix: Uint8Array = EMPTY_BYTES): AsyncGenerator<Uint8Array> {
     let from = 0;
     do {
-      const { entries, next } = await this.scanFrom(database, from, prefix, LIMITS.maxScanPage);
+      const { entries, next } = await this.scanFrom(database, from, prefix, ITEMS_A_PIECE);
       for (const { key } of entries) yield key;
       from = next;
       await nextTurn();

@@ -144,6 +144,7 @@ async function execute(call: Call, text: Buffer, ask?: Ask): Promise<Uint8Array>
     program: script.program,
     readsOnly,
     digest,
+    words: args.length,
     keys: named,
     usesOneKey: keys.length === 1 && (!service.hasDatabases || scripts.plain.has(text)),
     resultOf: (told) => told,

@@ -69,6 +69,7 @@ export async function runCourse(
     program,
     readsOnly,
     keys,
+    words: args.length,
     digest: '',
     usesOneKey: keys.length === 1,
     resultOf: (told) => replyOf(decodeReplies(told)),
@@ -76,7 +77,7 @@ export async function runCourse(
       const answer = await askCommands(ask, keys, { program, readsOnly });
       if (answer !== 'tooLarge' || course === undefined) return replyOf(answer);
       if (goesOneByOne(command)) return oneByOne(ask, course(args), client.protocol);
-      return command.inSteps?.(client, ask, args) ?? replyOf(answer);
+      return command.inSteps?.suits(args) === true ? command.inSteps.run(client, ask, args) : replyOf(answer);
     },
   });
 }

@@ -17,7 +17,7 @@ import {
   syntaxError,
   word,
 } from '../command.js';
-import { ITEMS_A_PIECE } from '../pacing.js';
+import { announce, ITEMS_A_PIECE } from '../pacing.js';
 import { ask, type Course, type Plan } from '../plan.js';
 import { type CommandRow, toCommand } from '../planned-command.js';
 import { OK, type Reply } from '../replies.js';
@@ -82,6 +82,8 @@ export class List {
   }
 
   *slice(from: number, to: number): Steps<Uint8Array[]> {
+    // Nothing is made of them.
+    yield* announce((Math.min(to, this.length) - from) / 4);
     return yield* this.order.slice(from, to);
   }
 
@@ -171,6 +173,7 @@ function* trim(args: readonly Buffer[]): Course {
     yield { type: 'delete', key: arg(args, 0), condition: ALWAYS };
     return OK;
   }
+  yield* announce(list.length - (to - from));
   yield* list.discard(to, list.length);
   yield* list.discard(0, from);
   yield* list.save();

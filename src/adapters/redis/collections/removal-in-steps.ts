@@ -1,4 +1,4 @@
-/** Commands that remove more of a collection than one entry of the log takes: they come to the same step by step, and others may see the middle. */
+/** Commands that remove more of a collection than one turn takes: they come to the same step by step, and others may see the middle. */
 import { toLatin1 } from '../../../base/bytes.js';
 import type { Ask } from '../../../service/ask.js';
 import { databaseOf } from '../../../store/databases.js';
@@ -11,7 +11,7 @@ import { messagesIn } from '../scripts/published.js';
 import { type CourseRow, courseCommand } from './collection-command.js';
 
 /** Elements: each may have a page of its own. */
-export const A_STEP = 1_000;
+export const A_STEP = 500;
 
 export interface Removal {
   /** In Lua: removes some of those that the command would at that moment, and tells how many. `ARGV` are the words behind the key. */
@@ -26,8 +26,10 @@ export function removingCommand(group: CommandGroup, row: CourseRow, { step, isR
   const text = Buffer.from(step);
   return courseCommand(group, {
     ...row,
-    inSteps: (client, ask, args) =>
-      isRepeatable?.(args) === false ? undefined : removeInSteps(client, ask, args, text, reply),
+    inSteps: {
+      suits: (args) => isRepeatable?.(args) !== false,
+      run: (client, ask, args) => removeInSteps(client, ask, args, text, reply),
+    },
   });
 }
 

@@ -2,6 +2,7 @@
 import { DcacheError } from '../../../base/errors.js';
 import { ALWAYS } from '../../../store/requests.js';
 import { arg, type Command, integer } from '../command.js';
+import { announce } from '../pacing.js';
 import { asked } from '../plan.js';
 import type { Reply } from '../replies.js';
 import type { CourseRow } from './collection-command.js';
@@ -12,6 +13,8 @@ import { type RangeKind, rangeOf, sizeOf } from './sorted-set-ranges.js';
 
 /** They take a node a few tenths of a second. */
 const MOST_AT_ONCE = 10_000;
+/** Each has a field in a bucket of its own, where the elements of a list share a page. */
+const ITEMS_A_MEMBER = 25;
 
 const removeAtOnce = (kind: RangeKind) =>
   onSortedSet((args) => {
@@ -23,7 +26,10 @@ const removeAtOnce = (kind: RangeKind) =>
       if (size > 0 && size === set.count) yield* asked({ type: 'delete', key: set.key, condition: ALWAYS });
       else if (size > MOST_AT_ONCE && REMOVALS[kind].isRepeatable?.(args) !== false)
         throw new DcacheError('VALUE_TOO_LARGE', `${size} members are too many for one step`);
-      else if (size > 0) yield* set.remove(...places);
+      else if (size > 0) {
+        yield* announce(size * ITEMS_A_MEMBER);
+        yield* set.remove(...places);
+      }
       return size;
     };
   });

@@ -9,7 +9,7 @@
 import { concatBytes, fromLatin1, toLatin1 } from '../../../base/bytes.js';
 import { type CollectionDraft, openCollection, type Order, type Steps } from './collection-draft.js';
 import { Ordered } from '../../../order/ordered.js';
-import { ITEMS_A_PIECE, mapPaced } from '../pacing.js';
+import { announce, ITEMS_A_PIECE, mapPaced } from '../pacing.js';
 
 export interface ScoredMember {
   readonly member: Uint8Array;
@@ -121,6 +121,7 @@ export class SortedSet {
   }
 
   *slice(from: number, to: number): Steps<ScoredMember[]> {
+    yield* announce(Math.min(to, this.count) - from);
     return yield* mapPaced(yield* this.order.slice(from, to), scoredIn);
   }
 

@@ -1,7 +1,7 @@
 /** Commands for the entries of streams. */
 import { valuesIn } from '../../../store/hashes/hash-answers.js';
 import { arg, type Command, CommandError, type CommandFlag, integer, syntaxError, word } from '../command.js';
-import { mapPaced } from '../pacing.js';
+import { announce, mapPaced } from '../pacing.js';
 import { ask, type Course, type Plan } from '../plan.js';
 import { type CommandRow, toCommand } from '../planned-command.js';
 import { OK, type Reply } from '../replies.js';
@@ -90,7 +90,9 @@ function* trimBy(stream: Stream, { most, from, limit, isAbout }: Trim): Steps<nu
   const excess = from === undefined ? stream.length - (most ?? 0) : yield* stream.placeOf(from);
   const wanted = Math.min(excess, limit);
   const count = isAbout === true && wanted < stream.length ? wanted - (wanted % TRIMMED_TOGETHER) : wanted;
-  return count > 0 ? yield* stream.removeFirst(count) : 0;
+  if (count <= 0) return 0;
+  yield* announce(count);
+  return yield* stream.removeFirst(count);
 }
 
 /** @param text `*`, `5-*` or a whole one */

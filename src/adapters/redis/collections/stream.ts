@@ -10,7 +10,7 @@ import { ByteWriter } from '../../../base/byte-writer.js';
 import { bytesEqual, ByteSlab, toLatin1 } from '../../../base/bytes.js';
 import { type CollectionDraft, openCollection, type Order, type Steps } from './collection-draft.js';
 import { Ordered, ROOT_NAME } from '../../../order/ordered.js';
-import { mapPaced } from '../pacing.js';
+import { announce, mapPaced } from '../pacing.js';
 import { Group } from './stream-group.js';
 import { idBytes, idIn, MAX_ID } from './stream-id.js';
 
@@ -93,6 +93,7 @@ export class Stream {
     const first = yield* this.placeOf(from);
     const end = to >= MAX_ID ? this.length : yield* this.placeOf(to + 1n);
     const [begin, behind] = isReversed ? [Math.max(first, end - count), end] : [first, Math.min(end, first + count)];
+    yield* announce(behind - begin);
     const entries = yield* mapPaced(yield* this.order.slice(begin, behind), entryIn);
     return isReversed ? entries.reverse() : entries;
   }

@@ -260,10 +260,9 @@ export class ScriptRunner implements ScriptEngine {
   private repliesTo(list: CommandList, isReadOnly: boolean, keys: readonly KeyRequest[]): ScriptAnswer {
     const { table, draft, nowMs, events } = this;
     const names = new Set(keys.map(({ key }) => textOf(key)));
-    const [only, ...more] = list.commands;
-    // These can be done in turns instead (collections/one-by-one.ts), and so give up early.
-    const hasOtherWay =
-      only !== undefined && more.length === 0 && goesOneByOne(table.get(textOf(only[0] ?? EMPTY_BYTES)));
+    // It can be done in turns instead, and so gives up early.
+    const { commands, watched } = list;
+    const hasOtherWay = commands.length === 1 && watched.length === 0 && hasWayInTurns(table, commands[0] ?? []);
     const weight = hasOtherWay ? EARLY : 1;
     const onBytes = (bytes: number, fields: number): void => {
       this.left.bytes -= weight * (bytes + fields * FIELD_BYTES);
@@ -380,6 +379,19 @@ export class ScriptRunner implements ScriptEngine {
       this.compiledBytes -= oldest.length;
     }
     return made;
+  }
+}
+
+/** As collections/one-by-one.ts and removal-in-steps.ts have. */
+function hasWayInTurns(table: ReadonlyMap<string, Command>, words: readonly Uint8Array[]): boolean {
+  const command = table.get(textOf(words[0] ?? EMPTY_BYTES));
+  if (command?.inSteps === undefined) return goesOneByOne(command);
+  try {
+    return command.inSteps.suits(words.slice(1).map((word) => Buffer.from(word)));
+  } catch (error) {
+    // The command will say what is wrong with its words.
+    if (error instanceof CommandError) return false;
+    throw error;
   }
 }
 

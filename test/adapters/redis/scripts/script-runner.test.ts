@@ -1,5 +1,6 @@
 /** Scripts as a client sees them: what they are answered, and what remains of them. */
 import { describe, expect, test } from 'vitest';
+import type { SeenKey } from '../../../../src/store/requests.js';
 import { ALWAYS, FOREVER } from '../../../../src/store/requests.js';
 import { COMMANDS } from '../../../../src/adapters/redis/command-table.js';
 import { ScriptRunner } from '../../../../src/adapters/redis/scripts/script-runner.js';
@@ -255,3 +256,27 @@ test('commands that copy a large value again and again are not carried out at on
   expect(outcomeOf(3)).toHaveLength(3);
   expect(outcomeOf(100)).toBe('tooLarge');
 });
+
+test.each([
+  ['ltrim a 0 9', 'RPUSH', 1, 40_000],
+  ['zremrangebyscore a 5 +inf', 'ZADD', 2, 2_000],
+])(
+  '%s of many leaves its turn to go in steps, but not in a transaction that has to be one',
+  (line, add, words, size) => {
+    const cache = new EmptyCache();
+    const fill = `local words = {}
+    for i = 0, 499 do for _ = 1, ${words} do words[#words + 1] = ARGV[1] + i end end
+    return redis.call('${add}', KEYS[1], unpack(words))`;
+    for (let from = 0; from < size; from += 500) cache.run(fill, { keys: ['a'], args: [`${from}`] });
+    const outcomeOf = (lines: readonly string[], watched: readonly SeenKey[] = []): CommandReplies => {
+      const commands = lines.map((each) => each.split(' ').map((word) => Buffer.from(word)));
+      const program = encodeCommands({ watched, commands, protocol: 2 });
+      cache.engine.begin((read) => cache.store.read(read, cache.nowMs), cache.nowMs);
+      const keys = ['a', 'b'].map((key) => ({ type: 'get', key: Buffer.from(key) }) as const);
+      return decodeReplies(cache.engine.run({ program, readsOnly: false }, keys).told);
+    };
+    expect(outcomeOf([line])).toBe('tooLarge');
+    expect(outcomeOf([line, 'PING'])).toHaveLength(2);
+    expect(outcomeOf([line], [{ key: Buffer.from('b'), version: 0, expiresAtMs: null }])).toHaveLength(1);
+  },
+);
