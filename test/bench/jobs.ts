@@ -11,6 +11,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { Redis } from 'ioredis';
 import { cpuSecondsOf } from '../../src/bench/measure/proc.js';
+import { median } from '../../src/bench/measure/statistics.js';
 import { startSystem, type System } from './redis/systems.js';
 
 interface Options {
@@ -51,6 +52,8 @@ const { values: flags } = parseArgs({
 const [jobs, mode] = [Number(flags.jobs), flags.mode === 'ecc' ? 'ecc' : 'raft'] as const;
 const WORKERS = 50;
 const BULK = 1_000;
+/** Jobs worked a second, round by round. */
+const rates = new Map<System, number[]>();
 
 const at = ({ doors }: System, door = 0): Options => ({
   connection: { port: doors[door % doors.length]?.port ?? 0, db: mode === 'ecc' ? 8 : 0 },
@@ -71,6 +74,7 @@ async function measure(system: System, what: string, work: () => Promise<unknown
   other.disconnect();
   const micros = pids.map((pid, i) => Math.round((1e6 * (cpuSecondsOf([pid]) - (before[i] ?? 0))) / jobs));
   const times = `µs for each: ${micros.slice(0, -1).join(' + ')} of servers, ${micros.at(-1)} of BullMQ`;
+  if (what === 'work') rates.set(system, [...(rates.get(system) ?? []), jobs / (await seconds)]);
   console.log(
     `${system.name}, ${what}: ${Math.round(jobs / (await seconds))} jobs a second; ${times}; longest GET ${Math.round(longestMs)} ms`,
   );
@@ -122,5 +126,14 @@ try {
     for (const system of systems) await runRound(system, `q${round}`);
 } finally {
   await Promise.all(systems.map((system) => system.stop()));
+}
+// The first round is that of the compiler.
+const [own = [], ofRedis = []] = [...rates.values()].map((all) => all.slice(1));
+if (ofRedis.length > 0) {
+  const shares = own.map((rate, i) => rate / (ofRedis[i] ?? NaN));
+  const spread = `${Math.min(...shares).toFixed(2)} to ${Math.max(...shares).toFixed(2)}`;
+  console.log(
+    `worked a second, after the first round: ${Math.round(median(own))} beside ${Math.round(median(ofRedis))}; share ${median(shares).toFixed(2)} (${spread})`,
+  );
 }
 console.log(`${cpus().length} x ${cpus()[0]?.model ?? 'unknown'}, Node ${process.version}`);
