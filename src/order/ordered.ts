@@ -85,6 +85,12 @@ export class Ordered<Question, Answer> {
     return found;
   }
 
+  /** The page that has the element at `place`, and the place of its first one. Borrowed until the next change. */
+  *pageAt(place: number): Generator<Question, { readonly page: Page; readonly first: number }, Answer> {
+    const { page, index } = yield* this.descend(place, []);
+    return { page, first: place - index };
+  }
+
   /** How many come before `key`, whether it is there or not. Sorted elements only. */
   *placeOf(key: Uint8Array): Generator<Question, number, Answer> {
     let [page, place] = [this.root, 0];

@@ -40,6 +40,12 @@ export class Page {
     return this.content.subarray(this.itemAt(index), this.startOf(index + 1));
   }
 
+  /** Whether that element has these bytes. */
+  equals(index: number, element: Uint8Array): boolean {
+    const start = this.itemAt(index);
+    return this.startOf(index + 1) - start === element.length && this.compare(start, index, element) === 0;
+  }
+
   /** Elements below a child. */
   countAt(index: number): number {
     const { content } = this;

@@ -1,5 +1,5 @@
 /** Commands for lists: elements in an order (order/ordered.ts), of which a command reads and writes those pages that it is about. */
-import { bytesEqual, EMPTY_BYTES } from '../../../base/bytes.js';
+import { EMPTY_BYTES } from '../../../base/bytes.js';
 import { nameOf } from '../../../store/databases.js';
 import { valuesIn } from '../../../store/hashes/hash-answers.js';
 import { ALWAYS } from '../../../store/requests.js';
@@ -28,8 +28,6 @@ import { A_STEP, type Removal, removingCommand } from './removal-in-steps.js';
 
 const READ: readonly CommandFlag[] = ['readonly'];
 const WRITE: readonly CommandFlag[] = ['write', 'denyoom'];
-/** Elements that are looked through at a time. */
-const STRETCH = 256;
 const NO_ARRAY: Reply = { type: 'no-array' };
 
 export type End = 'left' | 'right';
@@ -91,14 +89,16 @@ export class List {
   *find(element: Uint8Array, { from, count, mostRead = Infinity }: Search): Steps<number[]> {
     const found: number[] = [];
     const last = Math.min(this.length, mostRead);
-    for (let read = 0; read < last && found.length < count; read += STRETCH) {
-      const size = Math.min(STRETCH, last - read);
-      const begin = from === 'left' ? read : this.length - read - size;
-      const some = yield* this.slice(begin, begin + size);
-      for (let i = 0; i < size; i++) {
-        const at = from === 'left' ? i : size - 1 - i;
-        if (bytesEqual(some[at] ?? EMPTY_BYTES, element)) found.push(begin + at);
+    for (let read = 0, pausesAt = ITEMS_A_PIECE; read < last && found.length < count;) {
+      const place = from === 'left' ? read : this.length - 1 - read;
+      const { page, first } = yield* this.order.pageAt(place);
+      const step = from === 'left' ? 1 : -1;
+      for (let at = place - first; at >= 0 && at < page.length && read < last; at += step, read++) {
+        if (page.equals(at, element)) found.push(first + at);
       }
+      if (read < pausesAt) continue;
+      pausesAt = read + ITEMS_A_PIECE;
+      yield;
     }
     return found.slice(0, count);
   }
