@@ -7,7 +7,7 @@
  */
 import { asDcacheError, DcacheError } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
-import type { Counter, Histogram, Metrics } from '../base/metrics.js';
+import type { Metrics } from '../base/metrics.js';
 import {
   COLLECTIONS_CLUSTER_VERSION,
   DATABASES_CLUSTER_VERSION,
@@ -17,6 +17,7 @@ import {
 import { slotOf } from '../cluster/slots.js';
 import { Access, usersUnknown, type Visitor } from '../service/access.js';
 import { Activity } from '../service/activity/activity.js';
+import { RequestCounts } from '../service/activity/request-counts.js';
 import { answerTo, type Ask, type KvAnswer } from '../service/ask.js';
 import { byOldRequests } from '../service/by-old-requests.js';
 import { type NumberedPage, numberedScan, numberedScanOf } from '../service/numbered-scan.js';
@@ -31,13 +32,13 @@ import {
   type GetRequest,
   isAboutCollection,
   isAboutHash,
-  type KvReply,
   type KvRequest,
   requestBytes,
 } from '../store/requests.js';
 import type { ScanReply } from '../store/scan-page.js';
 import { isLongScript, isScripted } from '../store/scripts.js';
 import type { DataPlane } from './data/data-plane.js';
+import { type Counting, pendingOf, type PendingRequest } from './data/pending-request.js';
 
 /** What carries requests out: the shard store, or what raft mode has in its place. */
 export interface KvPlane extends Pick<DataPlane, 'ask' | 'readAtOnce' | 'holdable' | 'notServing' | 'shortage'> {
@@ -73,60 +74,45 @@ function patienceWith(request: KvRequest): number {
   return Math.ceil(LIMITS.defaultRequestTimeoutMs + requestBytes(request) / SLOWEST_BYTES_A_MS);
 }
 
-/** A request that the plane has been asked, from the door that it came by to its answer: counts it, and asks again where that is wanted. */
-class Asked implements Caller {
+/** Counts what becomes of the requests that the plane is asked, and asks again where that is wanted. */
+class Outcomes implements Counting {
   private readonly service: RpcServer;
-  private readonly request: KvRequest;
-  private readonly caller: Caller<KvAnswer>;
-  private readonly isPatient: boolean;
-  /** Undefined for what another node forwards, which has noted it. */
-  private readonly client: Visitor | undefined;
-  private readonly startedAtMs = performance.now();
-  /** Others may have come behind it, so that it is not asked again. */
-  private isPlaced = false;
-  private pauseMs = FIRST_PAUSE_MS;
 
-  constructor(
-    service: RpcServer,
-    request: KvRequest,
-    caller: Caller<KvAnswer>,
-    isPatient: boolean,
-    client: Visitor | undefined,
-  ) {
+  constructor(service: RpcServer) {
     this.service = service;
-    this.request = request;
-    this.caller = caller;
-    this.isPatient = isPatient;
-    this.client = client;
   }
 
-  onPlaced(): void {
-    this.isPlaced = true;
-    this.caller.onPlaced?.();
+  /** @param from undefined for what another node forwards. @param pauseMs before another try; 0: there is none */
+  begin(request: KvRequest, caller: Caller<KvAnswer>, from: string | undefined, pauseMs: number): PendingRequest {
+    const pending = pendingOf(request, caller);
+    pending.counting = this;
+    pending.from = from;
+    pending.pauseMs = pauseMs;
+    pending.askedAtMs = performance.now();
+    return pending;
   }
 
-  onReply(reply: KvReply): void {
-    if (reply.type === 'rejected') return this.onFailure(new DcacheError(reply.code, reply.message));
-    const ms = this.service.counts.onAnswered(this.request.type, 'OK', this.startedAtMs);
-    if (this.client !== undefined) this.service.activity.onReply(this.request, reply, ms, this.client.address);
-    this.caller.onReply(reply);
+  onReply({ request, from, askedAtMs }: PendingRequest, answer: KvAnswer): void {
+    const ms = this.service.counts.onAnswered(request.type, 'OK', askedAtMs);
+    if (from !== undefined) this.service.activity.onReply(request, answer, ms, from);
   }
 
-  onFailure(error: DcacheError): void {
-    if (this.isPatient && !this.isPlaced && mayBeDoneLater(error, this.request) && this.asksAgain(error)) return;
-    const ms = this.service.counts.onAnswered(this.request.type, error.code, this.startedAtMs);
-    if (this.client !== undefined) this.service.activity.onFailure(this.request, error.code, ms, this.client.address);
-    this.caller.onFailure(error);
+  onFailure(pending: PendingRequest, error: DcacheError): boolean {
+    const { request, from, askedAtMs, pauseMs, isPlaced } = pending;
+    if (pauseMs > 0 && !isPlaced && mayBeDoneLater(error, request) && this.asksAgain(pending, error)) return false;
+    const ms = this.service.counts.onAnswered(request.type, error.code, askedAtMs);
+    if (from !== undefined) this.service.activity.onFailure(request, error.code, ms, from);
+    return true;
   }
 
   /** After a pause, unless there is no time left for that. */
-  private asksAgain({ code }: DcacheError): boolean {
-    const { request, pauseMs } = this;
+  private asksAgain(pending: PendingRequest, { code }: DcacheError): boolean {
+    const { request, pauseMs } = pending;
     const patienceMs = code === 'NOT_ENOUGH_NODES' ? SHORTAGE_PATIENCE_MS : patienceWith(request);
-    const leftMs = Math.floor(this.startedAtMs + patienceMs - performance.now() - pauseMs);
+    const leftMs = Math.floor(pending.askedAtMs + patienceMs - performance.now() - pauseMs);
     if (leftMs < 1) return false;
-    this.pauseMs = Math.min(2 * pauseMs, LONGEST_PAUSE_MS);
-    setTimeout(() => this.service.plane.ask(request, leftMs, false, this), pauseMs);
+    pending.pauseMs = Math.min(2 * pauseMs, LONGEST_PAUSE_MS);
+    setTimeout(() => this.service.plane.ask(request, leftMs, false, pending.sequel()), pauseMs);
     return true;
   }
 }
@@ -156,6 +142,9 @@ export class RpcServer {
   readonly activity: Activity;
   /** Of the cluster, as the control side has told it: the plane hears of it later while it restores a snapshot. */
   toldVersion = 0;
+  private readonly outcomes = new Outcomes(this);
+  /** The cluster knows every kind of request. Versions only rise, so it is not asked again. */
+  private knowsAll = false;
 
   constructor(plane: KvPlane, topology: TopologyNews, metrics: Metrics, access = new Access()) {
     this.plane = plane;
@@ -215,20 +204,18 @@ export class RpcServer {
       const again = (): void => this.ask(visitor, request, timeoutMs, forwarded, caller);
       return this.onceUsersAreKnown(again, caller, requestTimeout(timeoutMs), 0);
     }
-    if (!forwarded && this.isOfVersion3(request)) {
-      const known = withoutHashes(request);
-      if (known !== undefined) return this.ask(visitor, known, timeoutMs, forwarded, caller);
-      return this.onceRisen(request, caller, () => this.ask(visitor, request, timeoutMs, forwarded, caller));
-    }
     // Who forwards it has seen that the cluster knows it.
-    if (!forwarded && this.isTooNew(request)) {
-      return this.asOldRequests(visitor, request, caller, (part) => this.execute(visitor, part, timeoutMs, forwarded));
+    if (!forwarded && !this.knowsAll && this.isTooNew(request)) {
+      const again = (known: KvRequest): void => this.ask(visitor, known, timeoutMs, forwarded, caller);
+      return this.inOlderCluster(visitor, request, caller, again, (part) =>
+        this.execute(visitor, part, timeoutMs, false),
+      );
     }
     if (!forwarded && isScripted(request)) {
       return caller.onFailure(new DcacheError('INVALID_ARGUMENT', 'scripts come in by the Redis port'));
     }
     if (this.refuses(visitor, request, caller)) return;
-    const asked = new Asked(this, request, caller, false, forwarded ? undefined : visitor);
+    const asked = this.outcomes.begin(request, caller, forwarded ? undefined : visitor.address, 0);
     // Between nodes, cursors travel as the data plane has them.
     if (request.type === 'scan' && !forwarded) this.scan(request, requestTimeout(timeoutMs), asked, visitor);
     else this.plane.ask(request, requestTimeout(timeoutMs), forwarded, asked);
@@ -247,16 +234,13 @@ export class RpcServer {
       const again = (): void => this.askPatiently(visitor, request, caller);
       return this.onceUsersAreKnown(again, caller, patienceWith(request), SHORTAGE_PATIENCE_MS);
     }
-    if (this.isOfVersion3(request)) {
-      const known = withoutHashes(request);
-      if (known !== undefined) return this.askPatiently(visitor, known, caller);
-      return this.onceRisen(request, caller, () => this.askPatiently(visitor, request, caller));
-    }
-    if (this.isTooNew(request)) {
-      return this.asOldRequests(visitor, request, caller, (part) => this.executePatiently(visitor, part));
+    if (!this.knowsAll && this.isTooNew(request)) {
+      const again = (known: KvRequest): void => this.askPatiently(visitor, known, caller);
+      return this.inOlderCluster(visitor, request, caller, again, (part) => this.executePatiently(visitor, part));
     }
     if (this.refuses(visitor, request, caller)) return;
-    this.plane.ask(request, patienceWith(request), false, new Asked(this, request, caller, true, visitor));
+    const asked = this.outcomes.begin(request, caller, visitor.address, FIRST_PAUSE_MS);
+    this.plane.ask(request, patienceWith(request), false, asked);
   }
 
   executePatiently(visitor: Visitor, request: KvRequest): Promise<KvAnswer> {
@@ -340,11 +324,23 @@ export class RpcServer {
   }
 
   private isTooNew(request: KvRequest): boolean {
-    return this.clusterVersion < 2 && isOfVersion2(request);
+    const { clusterVersion } = this;
+    this.knowsAll = clusterVersion >= COLLECTIONS_CLUSTER_VERSION;
+    return versionFor(request) > clusterVersion || (clusterVersion < 2 && isOfVersion2(request));
   }
 
-  private isOfVersion3(request: KvRequest): boolean {
-    return this.clusterVersion < COLLECTIONS_CLUSTER_VERSION && versionFor(request) > this.clusterVersion;
+  /** @param again asks anew. @param ask for each of the requests that do the same in the first release */
+  private inOlderCluster(
+    visitor: Visitor,
+    request: KvRequest,
+    caller: Caller<KvAnswer>,
+    again: (known: KvRequest) => void,
+    ask: Ask,
+  ): void {
+    if (versionFor(request) <= this.clusterVersion) return this.asOldRequests(visitor, request, caller, ask);
+    const known = withoutHashes(request);
+    if (known !== undefined) again(known);
+    else this.onceRisen(request, caller, () => again(request));
   }
 
   /** Asks when the cluster knows hashes and scripts. A new one does in a moment; where nodes are older, the caller is refused. */
@@ -468,57 +464,4 @@ function mayBeDoneLater({ code, retryable }: DcacheError, request: KvRequest): b
 export function requestTimeout(askedMs: number): number {
   if (askedMs === 0) return LIMITS.defaultRequestTimeoutMs;
   return Math.min(Math.max(1, askedMs), LIMITS.maxRequestTimeoutMs);
-}
-
-interface SeriesOfRpc {
-  readonly durations: Histogram;
-  /** By OK or error code. */
-  readonly answers: Map<string, Counter>;
-}
-
-/** Counts the requests that a node is asked, by whichever door. Keeps the series that it counts in: finding one by its labels costs more than counting. */
-class RequestCounts {
-  private readonly metrics: Metrics;
-  private readonly byRpc = new Map<string, SeriesOfRpc>();
-
-  constructor(metrics: Metrics) {
-    this.metrics = metrics;
-  }
-
-  /** @param code of the table of errors, or OK. @param startedAtMs by performance.now(). @returns how long it took, in ms */
-  onAnswered(rpc: string, code: string, startedAtMs: number): number {
-    const series = this.byRpc.get(rpc) ?? this.open(rpc);
-    let answers = series.answers.get(code);
-    if (answers === undefined) {
-      answers = this.metrics.counter('requests', { rpc, code });
-      series.answers.set(code, answers);
-    }
-    answers.add();
-    const ms = performance.now() - startedAtMs;
-    series.durations.observe(ms / 1000);
-    return ms;
-  }
-
-  /** Does the work and counts how it ended. Rejects with a DcacheError. */
-  async run<Result>(rpc: string, work: () => Promise<Result>): Promise<Result> {
-    const startedAtMs = performance.now();
-    try {
-      const result = await work();
-      this.onAnswered(rpc, 'OK', startedAtMs);
-      return result;
-    } catch (error) {
-      const failure = asDcacheError(error);
-      this.onAnswered(rpc, failure.code, startedAtMs);
-      throw failure;
-    }
-  }
-
-  private open(rpc: string): SeriesOfRpc {
-    const series = {
-      durations: this.metrics.histogram('requestDuration', { rpc }),
-      answers: new Map<string, Counter>(),
-    };
-    this.byRpc.set(rpc, series);
-    return series;
-  }
 }

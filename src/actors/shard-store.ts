@@ -38,7 +38,7 @@ import type { PackedTotals } from './compression/packed-writes.js';
 import type { ControlEvent } from './control/events.js';
 import { LeaseReader } from './control/lease-memory.js';
 import type { DataPlane, DataStats, EccMemory, EccReport, ScrubRun } from './data/data-plane.js';
-import type { PendingRequest } from './data/request-router.js';
+import type { PendingRequest } from './data/pending-request.js';
 import { Reporter, reportOf, statsOf } from './ecc/data-report.js';
 import { Checkpoints, type DiskParts } from './ecc/disk/checkpoints.js';
 import { EccRouter } from './ecc/ecc-router.js';
@@ -102,7 +102,7 @@ export class ShardStore implements DataPlane, DataLinkHandler {
       forwarder,
       scheduler,
       troubles: this.troubles,
-      serve: (name, pending) => this.serve(name, pending),
+      serve: this.serve.bind(this),
     });
     this.mapLog = new MapLog({ files, logger, onSnapshotWritten: (written) => parts.onSnapshotWritten(written) });
     this.reporter = new Reporter((report) => parts.report(report));
@@ -140,7 +140,7 @@ export class ShardStore implements DataPlane, DataLinkHandler {
 
   /** False while this node does not lead the partition. */
   private serve(name: PartitionName, pending: PendingRequest): boolean {
-    const service = this.groups?.service(name);
+    const service = this.groups?.groups.get(name.group)?.services[name.position];
     if (service === undefined) return false;
     // Not `guarded`: a function for each request costs more than all of this.
     if (this.stopped) return true;
@@ -155,7 +155,7 @@ export class ShardStore implements DataPlane, DataLinkHandler {
 
   readAtOnce(request: GetRequest): GetReply | undefined {
     const name = this.router.partitionOf(request.key);
-    const service = name === undefined ? undefined : this.groups?.service(name);
+    const service = name && this.groups?.groups.get(name.group)?.services[name.position];
     if (service === undefined) return undefined;
     if (this.stopped) return undefined;
     try {
@@ -170,7 +170,7 @@ export class ShardStore implements DataPlane, DataLinkHandler {
 
   holdable(key: Uint8Array): Holdable | undefined {
     const name = this.router.partitionOf(key);
-    return name && this.groups?.service(name)?.holdable(key);
+    return name && this.groups?.groups.get(name.group)?.services[name.position]?.holdable(key);
   }
 
   onEvents(events: readonly ControlEvent[]): void {
@@ -300,12 +300,22 @@ export class ShardStore implements DataPlane, DataLinkHandler {
   // ------------------------------------------------------------------ data links
 
   onMessages(from: GroupMember, messages: readonly DataMessage[]): void {
-    this.ticks.stir();
-    for (const message of messages) {
-      if (!isRoutine(message)) this.ticks.wake();
-      if (message.type === 'append' && message.entries.length > 0) this.appends++;
+    const { groups, ticks, parts } = this;
+    ticks.stir();
+    const nowMs = parts.scheduler.nowMs();
+    try {
+      for (const message of messages) {
+        if (this.stopped) return;
+        if (!isRoutine(message)) ticks.wake();
+        if (message.type === 'append' && message.entries.length > 0) this.appends++;
+        const group = groups?.groups.get(message.group);
+        if (group !== undefined) group.onMessage(from, message, nowMs);
+        // The sender's map is newer, or older, than the one here.
+        else if (groups !== undefined) parts.metrics.counter('misdirected', {}).add();
+      }
+    } catch (error) {
+      this.fail(error);
     }
-    this.guarded(() => this.groups?.onMessages(from, messages));
   }
 
   onConnected(peer: GroupMember): void {
@@ -436,6 +446,7 @@ export class ShardStore implements DataPlane, DataLinkHandler {
       rebuildDelayMs,
       logger,
       metrics,
+      isHindered: () => this.router.isHindered || this.checkpoints?.failure !== undefined,
       shortage: () => this.router.shortage,
       troubles: this.troubles,
       giveBack: (pending) => this.router.giveBack(pending),

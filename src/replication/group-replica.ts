@@ -4,12 +4,12 @@
  *
  * State: by data position nothing, a Receiver (backup or learner) or a Primary, over one PartitionState. Messages: those of
  * messages.ts that name a partition; what is misdirected is told and dropped.
- * Pure: time is an argument, and what is to be done comes out of `takeEffects`.
+ * Pure: time is an argument, and what is to be done is asked of the port.
  */
 import { assertNever } from '../base/assert.js';
 import type { Group, GroupMember } from '../cluster/cluster-map.js';
 import type { DataReport } from '../cluster/heartbeat.js';
-import type { Append, DataMessage, DataShard, Effect, ShardReply } from './messages.js';
+import type { Append, DataMessage, DataShard, ShardReply } from './messages.js';
 import type { GroupHoldings } from './group-image.js';
 import { GroupRoles, type GroupRolesParts } from './group-roles.js';
 import type { ParityShards } from './parity-shards.js';
@@ -17,12 +17,11 @@ import type { PartitionState } from './partition-state.js';
 import type { Primary } from './primary.js';
 import type { LearnerProgress } from './transfer-stream.js';
 
-export type GroupReplicaParts = Omit<GroupRolesParts, 'emit'>;
 type PartitionMessage = Exclude<DataMessage, { type: 'shard-request' | 'shard-reply' | 'shard-suspect' }>;
 type Shards = Pick<ShardReply, 'data' | 'parity'>;
 
 export class GroupReplica {
-  private readonly parts: GroupReplicaParts;
+  private readonly parts: GroupRolesParts;
   private group: Group;
   private readonly roles: GroupRoles;
   private letGoEpoch = 0;
@@ -31,12 +30,11 @@ export class GroupReplica {
    * the primary need not send it once more before it can serve. As if it had been under way for longer.
    */
   private readonly early = new Map<number, { readonly from: GroupMember; readonly append: Append }>();
-  private effects: Effect[] = [];
 
-  constructor({ inherited, ...parts }: GroupReplicaParts, group: Group) {
+  constructor({ inherited, ...parts }: GroupRolesParts, group: Group) {
     this.parts = parts;
     this.group = group;
-    this.roles = new GroupRoles({ ...parts, inherited, emit: (effect) => this.emit(effect) }, group);
+    this.roles = new GroupRoles({ ...parts, inherited }, group);
   }
 
   /** At a parity position. */
@@ -53,9 +51,18 @@ export class GroupReplica {
     return this.roles.isInSync;
   }
 
+  /** `flush` has nothing to do, and `report` nothing new to say, until something happens. */
+  get isAtRest(): boolean {
+    return (
+      this.roles.joinIndex === 0 &&
+      this.letGoEpoch !== this.epoch &&
+      this.roles.primaries.every(({ isAtRest }) => isAtRest)
+    );
+  }
+
   /** The partition that this node leads, if it does. */
   primary(position: number): Primary | undefined {
-    const holding = this.roles.at(position);
+    const holding = this.roles.holdings[position];
     return holding?.role === 'primary' ? holding.primary : undefined;
   }
 
@@ -68,13 +75,6 @@ export class GroupReplica {
   /** Somebody has changed a store that he was given before this turn. */
   onStoreChanged(): void {
     this.roles.sums.forget();
-  }
-
-  /** What is to be done since the last call, in order. */
-  takeEffects(): readonly Effect[] {
-    const { effects } = this;
-    this.effects = [];
-    return effects;
   }
 
   // ------------------------------------------------------------------ inputs
@@ -118,7 +118,7 @@ export class GroupReplica {
     if (epoch !== this.group.epoch) return;
     this.letGoEpoch = epoch;
     for (const primary of this.roles.primaries) primary.letGo(epoch);
-    this.emit({ type: 'roles-changed' });
+    this.parts.port.onRolesChanged();
   }
 
   /** A connection to `peer` stands: what was sent over an earlier one may be lost. */
@@ -148,10 +148,10 @@ export class GroupReplica {
   }
 
   private take(from: GroupMember, message: PartitionMessage, nowMs: number): void {
-    if (message.type === 'append') this.maybeHold(from, message);
-    const holding = this.roles.at(message.position);
+    if (message.type === 'append' && message.epoch > this.group.epoch) this.maybeHold(from, message);
+    const holding = this.roles.holdings[message.position];
     if (holding === undefined) {
-      this.emit({ type: 'misdirected' });
+      this.parts.port.onMisdirected();
       if (message.type === 'append') this.replyNotYet(from, message);
       return;
     }
@@ -285,7 +285,7 @@ export class GroupReplica {
     for (const [position, { from, append }] of this.early) {
       if (append.epoch > this.group.epoch) continue;
       this.early.delete(position);
-      const holding = this.roles.at(position);
+      const holding = this.roles.holdings[position];
       if (append.epoch === this.group.epoch && holding?.role === 'receiver') holding.receiver.onAppend(from, append);
     }
   }
@@ -294,25 +294,17 @@ export class GroupReplica {
   private replyNotYet(from: GroupMember, message: Extract<DataMessage, { type: 'append' }>): void {
     const { group, position, epoch, joinIndex, prevIndex } = message;
     const status = epoch < this.group.epoch ? 'stale' : 'not-yet';
-    this.emit({
-      type: 'send',
-      to: from.nodeId,
-      message: {
-        type: 'append-reply',
-        group,
-        position,
-        status,
-        epoch,
-        joinIndex,
-        index: prevIndex,
-        appliedIndex: 0,
-        freeBytes: 0,
-        pressure: this.parts.memory.pressure,
-      },
+    this.parts.port.send(from.nodeId, {
+      type: 'append-reply',
+      group,
+      position,
+      status,
+      epoch,
+      joinIndex,
+      index: prevIndex,
+      appliedIndex: 0,
+      freeBytes: 0,
+      pressure: this.parts.memory.pressure,
     });
-  }
-
-  private emit(effect: Effect): void {
-    this.effects.push(effect);
   }
 }

@@ -1,6 +1,6 @@
 /**
  * The roles of this node in one group, as the cluster map gives them: takes them up and lays them down (docs/replication.md).
- * Owned by GroupReplica, which feeds whoever holds a role.
+ * Owned by GroupReplica, which feeds whoever holds a role: no request or entry comes by here.
  *
  * I11: a role with data in it is taken up from data only: by a backup, by a complete learner, by the heir of one of them (I29), or where the group begins empty. A
  * primary is never a learner. A node that is out of the group, or begins to learn once more, keeps bytes that need not be sent again
@@ -22,7 +22,7 @@ import type { ErasureCodec } from '../erasure/erasure-codec.js';
 import type { KeyHash } from '../store/key-hash.js';
 import { STANDARD_LAYOUT, type SegmentLayout } from '../store/layout.js';
 import { PartitionStore } from '../store/partition-store.js';
-import type { DataShard, Effect } from './messages.js';
+import type { DataShard, GroupPort } from './messages.js';
 import { costOfEntry, EMPTY_HEADER } from './entry-codec.js';
 import { type GroupHoldings, heldPositions, type LiveHoldings, type PartitionImage } from './group-image.js';
 import type { GroupJournal } from './group-journal.js';
@@ -58,7 +58,7 @@ export interface GroupRolesParts {
   readonly inherited?: GroupHoldings | undefined;
   /** Undefined: the node never has one. */
   readonly journal?: GroupJournal | undefined;
-  readonly emit: (effect: Effect) => void;
+  readonly port: GroupPort;
 }
 
 /** One partition here. */
@@ -74,8 +74,8 @@ export class GroupRoles {
   primaries: readonly Primary[] = [];
   private readonly parts: GroupRolesParts;
   private group: Group;
-  /** By data position. */
-  private readonly holdings: (Holding | undefined)[];
+  /** By data position. Only read by others. */
+  readonly holdings: (Holding | undefined)[];
   private readonly folds: readonly (ParityFolds | undefined)[];
   /** At a parity position. */
   private readonly reusableShards: ReusableShards | undefined;
@@ -107,23 +107,9 @@ export class GroupRoles {
     this.inherited = [];
   }
 
-  /** Memory held for the group, beside blocks of the pool. */
-  get heldBytes(): number {
-    return this.sums.now.heldBytes;
-  }
-
-  /** Memory that the group may come to take by what is promised: open segments grow, entries arrive and are applied. */
-  get promisedBytes(): number {
-    return this.sums.now.promisedBytes;
-  }
-
   /** Memory of the group's parity shards: blocks of the pool. */
   get parityBytes(): number {
     return this.parity?.heldBytes ?? 0;
-  }
-
-  get isCountedRight(): boolean {
-    return this.sums.isTrue;
   }
 
   private countMemory(): MemorySums {
@@ -160,10 +146,6 @@ export class GroupRoles {
   keptShard(stripe: number): DataShard | undefined {
     const kept = this.candidates.find(stripe);
     return kept && { position: this.place, ...kept };
-  }
-
-  at(position: number): Holding | undefined {
-    return this.holdings[position];
   }
 
   *receivers(): IterableIterator<Receiver> {
@@ -208,7 +190,7 @@ export class GroupRoles {
     this.primaries = this.holdings.flatMap((holding) => (holding?.role === 'primary' ? [holding.primary] : []));
     // What was listed has been taken in; the rest is of no use.
     if (this.isInSync) this.candidates.clear();
-    this.parts.emit({ type: 'roles-changed' });
+    this.parts.port.onRolesChanged();
   }
 
   /** Gives memory back that this node, while it has no part in the group, holds only to be spared a transfer. */
@@ -312,7 +294,7 @@ export class GroupRoles {
         sums: this.sums,
         pace: this.parts.pace ?? new TransferPace(),
         journal: this.parts.journal,
-        emit: this.parts.emit,
+        port: this.parts.port,
       },
       this.partitionConfiguration(position),
     );
@@ -333,7 +315,7 @@ export class GroupRoles {
         newLog: (index, epoch) => this.newLog(index, epoch),
         memory: this.parts.memory,
         journal: this.parts.journal,
-        emit: this.parts.emit,
+        port: this.parts.port,
       },
       configuration,
       state,

@@ -6,12 +6,14 @@
  */
 export interface MemorySums {
   readonly heldBytes: number;
+  /** Open segments grow, entries arrive and are applied. */
   readonly promisedBytes: number;
 }
 
 export class KeptSums {
   private readonly count: () => MemorySums;
-  private kept: MemorySums | undefined;
+  /** Only read by others. */
+  kept: MemorySums | undefined;
   /** Changes that are under way, one within the other. */
   private underWay = 0;
 

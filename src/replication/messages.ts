@@ -223,19 +223,20 @@ export function isKept(message: DataMessage): boolean {
   }
 }
 
-/** What the protocol core asks of its shell. */
-export type Effect =
-  | { readonly type: 'send'; readonly to: NodeId; readonly message: DataMessage }
+/** What the protocol core asks of its shell. It is in the middle of something then: none of these may call it back. */
+export interface GroupPort {
+  send(to: NodeId, message: DataMessage): void;
   /** Entries of the partition up to `index` are committed; this node is its primary. */
-  | { readonly type: 'committed'; readonly position: number; readonly index: number }
+  onCommitted(position: number, index: number): void;
   /** A primary needs the bytes of a sealed segment that is only in parity shards, to send it to a learner. */
-  | { readonly type: 'segment-needed'; readonly position: number; readonly number: number }
+  onSegmentNeeded(position: number, number: number): void;
   /** A message concerned no role of this node: its sender knows another map. */
-  | { readonly type: 'misdirected' }
+  onMisdirected(): void;
   /** Others know of committed entries that this member lacks: it has gone on from a disk that did not keep what it had flushed. */
-  | { readonly type: 'lacks-committed' }
+  onLacksCommitted(): void;
   /** This node has become primary of a partition, serves it now, or does not any more. */
-  | { readonly type: 'roles-changed' };
+  onRolesChanged(): void;
+}
 
 /** Of a log that flows: nothing follows from it that waits for time. */
 export function isRoutine(message: DataMessage): boolean {

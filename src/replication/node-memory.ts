@@ -14,6 +14,7 @@ import { LIMITS } from '../base/limits.js';
 import type { Places } from '../cluster/places.js';
 import type { SlabPool } from '../store/slab-pool.js';
 import { type MemoryRules } from '../store/memory-cap.js';
+import type { KeptSums } from './kept-sums.js';
 import {
   mostPlaces,
   partitionsHeld,
@@ -26,14 +27,10 @@ import {
 
 /** A part of the data side that holds memory beside the pool, and has made promises. */
 export interface MemoryUser {
-  /** Held now, beside blocks of the pool. */
-  readonly heldBytes: number;
-  /** What it may come to hold by promises made. */
-  readonly promisedBytes: number;
+  /** What it holds now beside blocks of the pool, and may come to hold by promises made. */
+  readonly sums: Pick<KeptSums, 'kept' | 'now' | 'isTrue'>;
   /** Blocks of the pool that only primaries elsewhere can make free. */
   readonly parityBytes: number;
-  /** Whether the sums are what they would be if they were made anew (kept-sums.ts). */
-  readonly isCountedRight?: boolean;
 }
 
 /**
@@ -136,7 +133,7 @@ export class NodeMemory {
 
   /** For whoever checks that: it takes as long as to count everything. */
   get isCountedRight(): boolean {
-    return this.users.every((user) => user.isCountedRight !== false);
+    return this.users.every((user) => user.sums.isTrue);
   }
 
   /** A buffer of a transfer or rebuild comes (positive) or goes (negative). */
@@ -263,14 +260,17 @@ export class NodeMemory {
 
   private get besideBytes(): number {
     let bytes = this.buffers;
-    for (const user of this.users) bytes += user.heldBytes;
+    for (const { sums } of this.users) bytes += (sums.kept ?? sums.now).heldBytes;
     return bytes;
   }
 
   private get spareBytes(): number {
     if (!this.isLimited) return Infinity;
     let bytes = this.rules.maxBytes - this.reserveBytes - this.pool.regionBytes - this.buffers;
-    for (const user of this.users) bytes -= user.heldBytes + user.promisedBytes;
+    for (const { sums } of this.users) {
+      const { heldBytes, promisedBytes } = sums.kept ?? sums.now;
+      bytes -= heldBytes + promisedBytes;
+    }
     return bytes;
   }
 }

@@ -5,7 +5,7 @@ import type { NodeId } from '../base/ids.js';
 import { LIMITS } from '../base/limits.js';
 import { type GroupMember, type JoiningMember, type PartitionName, sameMember } from '../cluster/cluster-map.js';
 import type { EntryHeader } from './entry-codec.js';
-import type { Effect, LogEntry, TransferKept, TransferTaken } from './messages.js';
+import type { GroupPort, LogEntry, TransferKept, TransferTaken } from './messages.js';
 import type { Pressure } from './node-memory.js';
 import type { PartitionLog } from './partition-log.js';
 import type { PartitionState } from './partition-state.js';
@@ -36,18 +36,20 @@ interface Joining {
  * until the map has dropped it or a later epoch has come, whatever becomes of its stream: it may have been promoted already.
  */
 export class Learners {
+  /** Only read by others. */
+  isEmpty = true;
   private readonly name: PartitionName;
   private readonly state: PartitionState;
   private readonly pace: TransferPace;
-  private readonly emit: (effect: Effect) => void;
+  private readonly port: GroupPort;
   private readonly learners = new Map<string, Learner>();
   private epoch = 0;
 
-  constructor(name: PartitionName, state: PartitionState, pace: TransferPace, emit: (effect: Effect) => void) {
+  constructor(name: PartitionName, state: PartitionState, pace: TransferPace, port: GroupPort) {
     this.name = name;
     this.state = state;
     this.pace = pace;
-    this.emit = emit;
+    this.port = port;
   }
 
   /** Who learns now, in which epoch. */
@@ -77,16 +79,14 @@ export class Learners {
         if (known.stream.isBroken) known.counted = false;
       }
     }
+    this.isEmpty = this.learners.size === 0;
   }
 
   /** The office ends, and all streams with it. */
   close(): void {
     for (const { stream } of this.learners.values()) stream.break();
     this.learners.clear();
-  }
-
-  get isEmpty(): boolean {
-    return this.learners.size === 0;
+    this.isEmpty = true;
   }
 
   /** Those whose streams live. */
@@ -147,7 +147,7 @@ export class Learners {
         progress.beginAt(log.lastIndex);
       }
       for (const number of stream.cut(store, log.lastIndex, rebuildsAhead, nowMs)) {
-        this.emit({ type: 'segment-needed', position: this.name.position, number });
+        this.port.onSegmentNeeded(this.name.position, number);
       }
     }
   }
@@ -232,13 +232,13 @@ export class AppendSender {
   private readonly name: PartitionName;
   private readonly state: PartitionState;
   private readonly learners: Learners;
-  private readonly emit: (effect: Effect) => void;
+  private readonly port: GroupPort;
 
-  constructor(name: PartitionName, state: PartitionState, learners: Learners, emit: (effect: Effect) => void) {
+  constructor(name: PartitionName, state: PartitionState, learners: Learners, port: GroupPort) {
     this.name = name;
     this.state = state;
     this.learners = learners;
-    this.emit = emit;
+    this.port = port;
   }
 
   sendTo(peer: PeerProgress, epoch: number, nowMs: number): void {
@@ -267,7 +267,7 @@ export class AppendSender {
 
   private sendFrames(peer: PeerProgress, nowMs: number): void {
     const frames = this.learners.streamOf(peer)?.takeReady(this.state.appliedIndex, peer.next, nowMs) ?? [];
-    for (const message of frames) this.emit({ type: 'send', to: peer.member.nodeId, message });
+    for (const message of frames) this.port.send(peer.member.nodeId, message);
   }
 
   private sendLog(peer: PeerProgress, epoch: number, commitIndex: number, nowMs: number): void {
@@ -280,16 +280,24 @@ export class AppendSender {
       const entries = log.slice(peer.next, log.lastIndex, LIMITS.maxPartitionAppendBytes);
       this.send(peer, epoch, peer.next - 1, entries, commitIndex, nowMs);
     }
-    const knowsAll = peer.toldCommit >= commitIndex && (!peer.hasJournal || peer.toldDurable >= log.durableIndex);
-    const isTold = knowsAll || nowMs - peer.lastSentMs < TELL_COMMIT_MS;
+    const isTold = this.knowsAll(peer, commitIndex) || nowMs - peer.lastSentMs < TELL_COMMIT_MS;
     if (peer.owesAppend || !isTold || this.isProbeDue(peer, nowMs)) {
       this.send(peer, epoch, peer.next - 1, [], commitIndex, nowMs);
     }
   }
 
+  /** Whether nothing will have to be sent to a backup, however much time passes. */
+  isSettled(peer: PeerProgress): boolean {
+    const hasAll = peer.isFollowing && peer.next > this.state.log.lastIndex;
+    return hasAll && !peer.owesAppend && !peer.isWaitedFor && this.knowsAll(peer, this.state.appliedIndex);
+  }
+
+  private knowsAll(peer: PeerProgress, commitIndex: number): boolean {
+    return peer.toldCommit >= commitIndex && (!peer.hasJournal || peer.toldDurable >= this.state.log.durableIndex);
+  }
+
   private isProbeDue(peer: PeerProgress, nowMs: number): boolean {
-    const isOpen = peer.unacknowledgedSinceMs !== undefined || peer.flushed < peer.matched;
-    return isOpen && nowMs - peer.lastSentMs >= PROBE_MS;
+    return nowMs - peer.lastSentMs >= PROBE_MS && peer.isWaitedFor;
   }
 
   private send(
@@ -303,22 +311,18 @@ export class AppendSender {
     const { joinIndex, askedBytes } = peer;
     const prevEpoch = prevIndex === 0 ? 0 : (this.state.log.epochAt(prevIndex) ?? 0);
     if (peer.hasJournal) peer.toldDurable = this.state.log.durableIndex;
-    this.emit({
-      type: 'send',
-      to: peer.member.nodeId,
-      message: {
-        type: 'append',
-        group: this.name.group,
-        position: this.name.position,
-        epoch,
-        joinIndex,
-        prevIndex,
-        prevEpoch,
-        commitIndex,
-        entries,
-        askedBytes,
-        durableIndex: peer.hasJournal ? peer.toldDurable : undefined,
-      },
+    this.port.send(peer.member.nodeId, {
+      type: 'append',
+      group: this.name.group,
+      position: this.name.position,
+      epoch,
+      joinIndex,
+      prevIndex,
+      prevEpoch,
+      commitIndex,
+      entries,
+      askedBytes,
+      durableIndex: peer.hasJournal ? peer.toldDurable : undefined,
     });
     peer.onSent(prevIndex + entries.length, commitIndex, nowMs);
   }
@@ -385,6 +389,11 @@ export class PeerProgress {
 
   get isFollowing(): boolean {
     return this.state === 'following';
+  }
+
+  /** For an acknowledgement, or for its disk. */
+  get isWaitedFor(): boolean {
+    return this.unacknowledgedSinceMs !== undefined || this.flushed < this.matched;
   }
 
   /** What entries behind the last one of `log` may cost it. */

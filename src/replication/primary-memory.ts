@@ -73,6 +73,11 @@ export class PrimaryMemory implements SharedMemory {
     return PRESSURES[worst] ?? 'none';
   }
 
+  /** Whether values may grow by a change that costs so much. */
+  hasRoomFor(bytes: number): boolean {
+    return bytes <= this.allowanceBytes && this.pressure === 'none';
+  }
+
   /** Whether a member has nothing to make room with, and this primary has to. */
   get isCalledOn(): boolean {
     return this.mayHelp(({ pressure }) => pressure === 'full');

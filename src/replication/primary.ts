@@ -17,7 +17,7 @@ import { sameMember, type GroupMember, type JoiningMember, type PartitionName } 
 import type { Declaration } from '../cluster/map-commands.js';
 import type { SegmentStore } from '../store/segment-store.js';
 import { AppendSender, Learners, PeerProgress } from './peers.js';
-import type { AppendReply, Effect, TransferKept, TransferTaken } from './messages.js';
+import type { AppendReply, GroupPort, TransferKept, TransferTaken } from './messages.js';
 import { decodeHeader, encodeHeader } from './entry-codec.js';
 import type { GroupJournal } from './group-journal.js';
 import type { ParityFolds } from './parity-shards.js';
@@ -65,10 +65,12 @@ export interface PrimaryParts {
   readonly sums: KeptSums;
   readonly pace: TransferPace;
   readonly journal?: Pick<GroupJournal, 'restsSinceMs'> | undefined;
-  readonly emit: (effect: Effect) => void;
+  readonly port: GroupPort;
 }
 
 export class Primary {
+  /** Of the configuration. Only read by others. */
+  epoch: number;
   private readonly parts: PrimaryParts;
   private configuration: PartitionConfiguration;
   private backups: readonly PeerProgress[] = [];
@@ -85,12 +87,13 @@ export class Primary {
   private letGoEpoch = 0;
 
   constructor(parts: PrimaryParts, configuration: PartitionConfiguration) {
-    const { state, name, folds, leads, pace, emit } = parts;
+    const { state, name, folds, leads, pace, port } = parts;
     this.parts = parts;
     this.configuration = configuration;
+    this.epoch = configuration.epoch;
     this.inheritedIndex = state.log.lastIndex;
-    this.learners = new Learners(name, state, pace, emit);
-    this.sender = new AppendSender(name, state, this.learners, emit);
+    this.learners = new Learners(name, state, pace, port);
+    this.sender = new AppendSender(name, state, this.learners, port);
     this.releases = new ReleaseQueue(state.store);
     this.memory = new PrimaryMemory({
       memory: parts.memory,
@@ -127,10 +130,6 @@ export class Primary {
     return this.parts.state.log.durableIndex;
   }
 
-  get epoch(): number {
-    return this.configuration.epoch;
-  }
-
   /** It has taken over and has not let go. Its answers need a lease all the same. */
   get serving(): boolean {
     return this.newest !== undefined && this.letGoEpoch < this.epoch;
@@ -139,6 +138,12 @@ export class Primary {
   /** Its store has changes that are not committed. */
   get isAhead(): boolean {
     return this.newest !== undefined && this.lastIndex > this.commitIndex;
+  }
+
+  /** `flush` has nothing to do until something happens. */
+  get isAtRest(): boolean {
+    const isSettled = this.newest !== undefined && !this.isAhead && this.learners.isEmpty;
+    return isSettled && this.backups.every((peer) => this.sender.isSettled(peer));
   }
 
   /** No other member: even what it acknowledges needs the lease (I6). */
@@ -254,6 +259,7 @@ export class Primary {
     this.closeEntry();
     const isNewEpoch = configuration.epoch > this.epoch;
     this.configuration = configuration;
+    this.epoch = configuration.epoch;
     if (isNewEpoch) this.openEpoch(this.backups);
     else this.learners.onJoining(configuration);
     this.maybeCommit();
@@ -297,7 +303,7 @@ export class Primary {
     if (peer === undefined || reply.epoch !== this.epoch) return;
     switch (reply.status) {
       case 'matched':
-        if (reply.appliedIndex > this.parts.state.log.lastIndex) return this.parts.emit({ type: 'lacks-committed' });
+        if (reply.appliedIndex > this.parts.state.log.lastIndex) return this.parts.port.onLacksCommitted();
         if (reply.index > this.parts.state.log.lastIndex) return; // of a log that this one has replaced
         peer.applied = Math.max(peer.applied, reply.appliedIndex);
         peer.onMatched(reply.index, nowMs, reply.flushedIndex);
@@ -415,7 +421,7 @@ export class Primary {
   }
 
   private commitThrough(index: number): void {
-    const { state, folds, name, emit } = this.parts;
+    const { state, folds, name, port } = this.parts;
     if (this.newest === undefined) applyThrough(state, index, applierTo(state.store, folds, new Set()));
     else {
       while (state.appliedIndex < index) {
@@ -424,17 +430,17 @@ export class Primary {
       }
       state.header = decodeHeader(state.log.get(index).bytes);
     }
-    emit({ type: 'committed', position: name.position, index });
+    port.onCommitted(name.position, index);
   }
 
   private maybeTakeOver(): void {
-    const { newStore, emit } = this.parts;
+    const { newStore, port } = this.parts;
     if (this.newest !== undefined || this.commitIndex < this.inheritedIndex) return;
     this.newest = newStore();
     this.newest.segments.cap.share(this.memory);
     // What its predecessor began to write and never finished.
     if (this.parts.state.store.headless.count > 0) this.change(() => this.store.dropHeadless());
-    emit({ type: 'roles-changed' });
+    port.onRolesChanged();
   }
 
   private peers(): readonly PeerProgress[] {

@@ -9,6 +9,7 @@
  * epoch: from the moment that the map here has an epoch, Appends of earlier ones are refused.
  */
 import { assert } from '../base/assert.js';
+import type { NodeId } from '../base/ids.js';
 import { LIMITS } from '../base/limits.js';
 import { sameMember, type GroupMember, type PartitionName } from '../cluster/cluster-map.js';
 import type { PartitionStore } from '../store/partition-store.js';
@@ -17,10 +18,11 @@ import { digestOfListings } from './transfer-codec.js';
 import type {
   Append,
   AppendReply,
-  Effect,
+  GroupPort,
   TransferBegin,
   TransferFacts,
   TransferSegment,
+  TransferTaken,
   TransferVerify,
 } from './messages.js';
 import { decodeHeader } from './entry-codec.js';
@@ -42,7 +44,7 @@ export interface ReceiverParts {
   readonly newLog: (index: number, epoch: number) => PartitionLog;
   readonly memory: NodeMemory;
   readonly journal?: Pick<GroupJournal, 'mayComplete'> | undefined;
-  readonly emit: (effect: Effect) => void;
+  readonly port: GroupPort;
 }
 
 export interface ReceiverConfiguration {
@@ -84,7 +86,7 @@ export class Receiver {
   /** Memory that it has asked for, and had no answer yet. */
   private askedBytes = 0;
   /** The answer that would make this learner complete, while its disk lacks what it has. */
-  private withheld: Effect | undefined;
+  private withheld: { readonly to: NodeId; readonly answer: TransferTaken } | undefined;
 
   /** @param state of a backup. A learner begins with none. */
   constructor(parts: ReceiverParts, configuration: ReceiverConfiguration, state: PartitionState | undefined) {
@@ -180,7 +182,7 @@ export class Receiver {
     if (!isMatched(current, append)) {
       if (this.joinIndex > 0) this.breakOff();
       else if (Math.min(append.prevIndex, append.commitIndex) > current.log.lastIndex)
-        this.parts.emit({ type: 'lacks-committed' });
+        this.parts.port.onLacksCommitted();
       this.reply(from, append, 'gap', current.appliedIndex);
       return;
     }
@@ -205,7 +207,7 @@ export class Receiver {
     if (matched >= 0) this.acknowledge(primary, Math.min(matched, current.log.vouchedIndex));
     if (withheld === undefined || this.parts.journal?.mayComplete === false) return;
     this.withheld = undefined;
-    this.parts.emit(withheld);
+    this.parts.port.send(withheld.to, withheld.answer);
   }
 
   onTransferBegin(from: GroupMember, begin: TransferBegin): void {
@@ -242,9 +244,10 @@ export class Receiver {
     if (!isInOrder(current, index)) return this.breakOff();
     this.applyThrough(current, index);
     if (this.keptNumbers !== undefined) this.sendKept(from, this.keptNumbers);
-    const answer = this.taken(from, { joinIndex, number: 0, index });
-    this.withheld = this.isComplete && this.parts.journal?.mayComplete === false ? answer : undefined;
-    if (this.withheld === undefined) this.parts.emit(answer);
+    const answer = this.taken({ joinIndex, number: 0, index });
+    this.withheld =
+      this.isComplete && this.parts.journal?.mayComplete === false ? { to: from.nodeId, answer } : undefined;
+    if (this.withheld === undefined) this.parts.port.send(from.nodeId, answer);
   }
 
   // ------------------------------------------------------------------ inside
@@ -272,7 +275,7 @@ export class Receiver {
     if (!memory.hasRoom(bytes)) kept.giveUp();
     if (!memory.hasRoom(bytes)) return this.breakOff('short');
     if (!this.awaited.delete(number) || !restore(current.store)) return this.breakOff();
-    this.parts.emit(this.taken(from, { joinIndex, number, index: 0 }));
+    this.parts.port.send(from.nodeId, this.taken({ joinIndex, number, index: 0 }));
   }
 
   /** While nothing is applied the log here grows: not without bound. */
@@ -291,9 +294,9 @@ export class Receiver {
   }
 
   private sendKept({ nodeId: to }: GroupMember, numbers: readonly number[]): void {
-    const { name, kept, emit } = this.parts;
+    const { name, kept, port } = this.parts;
     const { joinIndex } = this;
-    emit({ type: 'send', to, message: { type: 'transfer-kept', ...name, joinIndex, form: kept.form, numbers } });
+    port.send(to, { type: 'transfer-kept', ...name, joinIndex, form: kept.form, numbers });
   }
 
   private isMyStream(from: GroupMember, joinIndex: number): boolean {
@@ -308,12 +311,9 @@ export class Receiver {
     state.log.dropThrough(state.appliedIndex);
   }
 
-  private taken(
-    { nodeId: to }: GroupMember,
-    taken: { readonly joinIndex: number; readonly number: number; readonly index: number },
-  ): Effect {
+  private taken(taken: Pick<TransferTaken, 'joinIndex' | 'number' | 'index'>): TransferTaken {
     const digest = taken.number === 0 ? this.digest() : 0;
-    return { type: 'send', to, message: { type: 'transfer-taken', ...this.parts.name, ...taken, digest } };
+    return { type: 'transfer-taken', ...this.parts.name, ...taken, digest };
   }
 
   /** Over all sealed segments that are in: with many of them more work than to take one in. */
@@ -333,7 +333,7 @@ export class Receiver {
     index: number,
   ): void {
     const { current } = this;
-    const { name, memory, emit } = this.parts;
+    const { name, memory, port } = this.parts;
     const appliedIndex = current?.appliedIndex ?? 0;
     const isGranted = status === 'matched' && current !== undefined;
     const freeBytes = isGranted ? this.grant.renew(current.log, index, this.askedBytes) : 0;
@@ -341,22 +341,18 @@ export class Receiver {
     const journal = current?.log.journal;
     const { group, position } = name;
     const pressure = memory.isShort ? this.pressure : 'none';
-    emit({
-      type: 'send',
-      to,
-      message: {
-        type: 'append-reply',
-        group,
-        position,
-        status,
-        epoch,
-        joinIndex,
-        index,
-        appliedIndex,
-        freeBytes,
-        pressure,
-        flushedIndex: isGranted && journal?.isTold === true ? Math.min(index, journal.flushedIndex) : undefined,
-      },
+    port.send(to, {
+      type: 'append-reply',
+      group,
+      position,
+      status,
+      epoch,
+      joinIndex,
+      index,
+      appliedIndex,
+      freeBytes,
+      pressure,
+      flushedIndex: isGranted && journal?.isTold === true ? Math.min(index, journal.flushedIndex) : undefined,
     });
   }
 

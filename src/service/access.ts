@@ -42,24 +42,17 @@ const NO_LOGINS: Logins = { check: () => Promise.resolve(undefined), stillHolds:
 export class Access {
   readonly logins: Logins;
   private users = new Map<string, User>();
-  private known: boolean;
+  /** Whether it is known which users there are. Only read by others, as the next: every request asks. */
+  isKnown: boolean;
+  /** Whether nobody is asked who he is. */
+  isOpen: boolean;
   private readonly listeners = new Set<() => void>();
   private waiting = new Set<() => void>();
 
   /** @param isKnown false: not before `setUsers` */
   constructor(logins = NO_LOGINS, isKnown = true) {
     this.logins = logins;
-    this.known = isKnown;
-  }
-
-  /** Whether it is known which users there are. */
-  get isKnown(): boolean {
-    return this.known;
-  }
-
-  /** Whether nobody is asked who he is. */
-  get isOpen(): boolean {
-    return this.known && this.users.size === 0;
+    this.isKnown = this.isOpen = isKnown;
   }
 
   /** Whether whoever says that he is a node may be one: there is no user whose rights that would go around. */
@@ -75,7 +68,7 @@ export class Access {
 
   /** Rejects with NO_LEADER when that takes too long. */
   async untilKnown(): Promise<void> {
-    if (this.known) return;
+    if (this.isKnown) return;
     await new Promise<void>((resolve, reject) => {
       const forget = this.onceKnown(() => {
         clearTimeout(timer);
@@ -97,7 +90,8 @@ export class Access {
   /** From now on. */
   setUsers(users: Users): void {
     this.users = new Map(users.map((user) => [user.name, user]));
-    this.known = true;
+    this.isKnown = true;
+    this.isOpen = users.length === 0;
     const { waiting } = this;
     this.waiting = new Set();
     for (const then of [...waiting, ...this.listeners]) then();
@@ -130,6 +124,8 @@ interface Login {
 }
 
 export class Visitor {
+  /** With the port, if it is known. */
+  readonly address: string;
   private readonly access: Access;
   private readonly options: VisitorOptions;
   private login: Login | undefined;
@@ -137,17 +133,13 @@ export class Visitor {
   constructor(access: Access, options: VisitorOptions) {
     this.access = access;
     this.options = options;
+    const { from, port } = options;
+    this.address = port === undefined ? from : `${from.includes(':') ? `[${from}]` : from}:${port}`;
   }
 
   /** The address of the other end; empty for what comes from inside. */
   get from(): string {
     return this.options.from;
-  }
-
-  /** With the port, if it is known. */
-  get address(): string {
-    const { from, port } = this.options;
-    return port === undefined ? from : `${from.includes(':') ? `[${from}]` : from}:${port}`;
   }
 
   /** Whether it has proven to be one. */

@@ -2,44 +2,37 @@
  * The requests of one connection whose client counts on their order, as Redis' clients do: for each key they take effect in the order in
  * which they were made, whatever waits or is tried again inside of the node. Those for different keys go side by side.
  */
+import { PendingRequest } from '../actors/data/pending-request.js';
 import type { RpcServer } from '../actors/rpc-server.js';
 import type { DcacheError } from '../base/errors.js';
-import { type Caller, isWrite, type KvRequest } from '../store/requests.js';
+import { isWrite, type KvRequest } from '../store/requests.js';
 import type { Visitor } from './access.js';
 import type { Ask, KvAnswer } from './ask.js';
 
 type KeyedRequest = Extract<KvRequest, { readonly key: Uint8Array }>;
 
-/** Whoever asks for something that has its turn with its key. A class to extend: each object more that an answer has to find is dear. */
-export abstract class InOrder implements Caller<KvAnswer> {
-  private order: KeyOrder | undefined;
-  private hash = 0;
-  private touch: Touch = 'reads';
-  private isPlaced = false;
+/** A request that has its turn with its key. */
+export abstract class InOrder extends PendingRequest {
+  /** From when it has one. */
+  order: KeyOrder | undefined;
+  hash = 0;
+  touch: Touch = 'reads';
 
   /** The request is answered. */
-  protected abstract onAnswer(answer: KvAnswer): void;
+  abstract onAnswer(answer: KvAnswer): void;
   protected abstract onRefusal(error: DcacheError): void;
 
-  /** False if it has to wait. */
-  enterAtOnce(order: KeyOrder, hash: number, touch: Touch): boolean {
-    this.order = order;
-    this.hash = hash;
-    this.touch = touch;
-    return order.enterAtOnce(hash, touch);
-  }
-
-  onPlaced(): void {
+  override onPlaced(): void {
     this.isPlaced = true;
     this.order?.placed(this.hash);
   }
 
-  onReply(answer: KvAnswer): void {
+  protected answered(answer: KvAnswer): void {
     this.leave();
     this.onAnswer(answer);
   }
 
-  onFailure(error: DcacheError): void {
+  protected refused(error: DcacheError): void {
     this.leave();
     this.onRefusal(error);
   }
@@ -55,7 +48,7 @@ export abstract class InOrder implements Caller<KvAnswer> {
 
 /** Asks for a promise. */
 class Awaited extends InOrder {
-  protected readonly onAnswer: (answer: KvAnswer) => void;
+  readonly onAnswer: (answer: KvAnswer) => void;
   protected readonly onRefusal: (error: DcacheError) => void;
 
   constructor(resolve: (answer: KvAnswer) => void, reject: (error: DcacheError) => void) {
@@ -84,13 +77,16 @@ export class OrderedRequests {
   ask(request: KeyedRequest, caller: InOrder): void {
     const { service, visitor, order } = this;
     const hash = keyHash(request.key);
-    this.endGathering(hash);
+    if (this.gatherings.size > 0) this.endGathering(hash);
     if (request.type === 'get' && order.mayReadAtOnce(hash)) {
       const known = service.readAtOnce(visitor, request, false);
-      if (known !== undefined) return caller.onReply(known);
+      if (known !== undefined) return caller.onAnswer(known);
     }
     const touch = isWrite(request) ? 'writes' : 'reads';
-    if (caller.enterAtOnce(order, hash, touch)) service.askPatiently(visitor, request, caller);
+    caller.order = order;
+    caller.hash = hash;
+    caller.touch = touch;
+    if (order.enterAtOnce(hash, touch)) service.askPatiently(visitor, request, caller);
     else order.enter(hash, touch, () => service.askPatiently(visitor, request, caller));
   }
 
@@ -149,7 +145,6 @@ export class OrderedRequests {
   }
 
   private endGathering(hash: number): void {
-    if (this.gatherings.size === 0) return;
     this.gatherings.delete(hash);
     this.gatherings.delete(ALL_KEYS);
   }
@@ -220,7 +215,7 @@ export class KeyOrder {
   placed(hash: number): void {
     const at = this.hashes.indexOf(hash);
     if (at >= 0) this.touches[at] = 0;
-    this.go(hash);
+    if (this.waiting.size > 0) this.go(hash);
   }
 
   /** @param wasPlaced `placed` has been called for it */
@@ -232,8 +227,8 @@ export class KeyOrder {
     const left = (this.open[at] ?? 0) - 1;
     if (left > 0) this.open[at] = left;
     else this.forget(at);
-    this.go(hash);
-    this.openGate();
+    if (this.waiting.size > 0) this.go(hash);
+    if (this.gate.length > 0) this.openGate();
   }
 
   /** Calls `begin` when nothing is under way; nothing else begins until `aloneOver`. */

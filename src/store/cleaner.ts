@@ -78,7 +78,7 @@ export class Cleaner {
   /** Works for about `budgetBytes` of moves, if there is need. False if there was less to do. */
   step(budgetBytes: number): boolean {
     let budget = budgetBytes;
-    while (budget > 0 && this.cap.mayClean && this.isWantedNow) {
+    while (budget > 0 && this.isWantedNow && this.cap.mayClean) {
       const victim = this.currentVictim();
       const spent = victim === undefined ? -1 : this.clean(victim, budget);
       if (spent < 0) return false;
@@ -181,10 +181,12 @@ export class Cleaner {
 
   /** Whether there is need while there are writes. */
   private get isWantedNow(): boolean {
-    if (!this.finishesAtRest || !this.cap.isAmple) return this.isWanted;
+    if (!this.finishesAtRest) return this.isWanted;
     const { liveBytes, writtenBytes, layout } = this.store.table;
     const leftBytes = Math.max(layout.largestBytes * DEAD_WHILE_BUSY_SHARE, writtenBytes * (1 - DENSE_WHILE_BUSY));
-    return writtenBytes - liveBytes > leftBytes || this.cap.isTight;
+    // The cap last: it has to ask all groups of the node.
+    if (writtenBytes - liveBytes > leftBytes || this.cap.isTight) return true;
+    return liveBytes < writtenBytes * DENSE && !this.cap.isAmple;
   }
 
   private get isWanted(): boolean {

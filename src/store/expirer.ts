@@ -51,6 +51,11 @@ export class Expirer {
     this.segmentSerial = 0;
   }
 
+  /** Whether `step` may find something. Mostly that is known without a look at each segment. */
+  isDueAt(nowMs: number): boolean {
+    return this.remains.isDue || (nowMs >= this.store.nothingDueBeforeMs && this.dueMs <= nowMs);
+  }
+
   /** No value is over before; Infinity if none ever is. May be early, until the segment that it lies in has been read. */
   get dueMs(): number {
     if (this.remains.isDue) return 0;

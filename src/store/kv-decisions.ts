@@ -294,8 +294,9 @@ export class NotedMisses {
     return write;
   }
 
-  private forget(key: Uint8Array): void {
-    this.numbers.delete(hashOf(key));
+  /** The key is written to. */
+  forget(key: Uint8Array): void {
+    if (this.numbers.size > 0) this.numbers.delete(hashOf(key));
   }
 
   private forgetOldest(): void {

@@ -77,6 +77,8 @@ export class SegmentStore {
   /** While a change has to be one step for those who follow it: cleaning is left to `catchUp`, which does it for `owedBytes`. */
   leavesCleaning = false;
   private owedBytes = 0;
+  /** How often segments were given up here. No part of the state. */
+  losses = 0;
 
   constructor(options: SegmentStoreOptions) {
     this.maxKeyBytes = options.maxKeyBytes ?? LIMITS.maxKeyBytes;
@@ -146,11 +148,11 @@ export class SegmentStore {
     const { partition, entry } = this;
     const tag = partition.keyTag(key);
     const location = partition.find(tag, key, 0, key.length);
+    entry.tag = tag;
     // Another key may have the tag, or a bit of this one has flipped.
     if (location === 0) return partition.index.first(tag) === 0 ? 'miss' : 'unsure';
     const { kind } = partition.found;
     if ((kind !== RECORD_VALUE && kind !== RECORD_PACKED) || !partition.isReadable(location)) return 'unsure';
-    entry.tag = tag;
     entry.location = location;
     return 'hit';
   }
@@ -202,6 +204,39 @@ export class SegmentStore {
     }
     this.tidy(totalBytes);
     return true;
+  }
+
+  /**
+   * Whether a value of so many bytes can take the place of what the key has without anything else having to be done: it fits the open segment, and
+   * what is there, if anything, is small and not over. `setAtOnce` may follow then, with no other look-up or change in between.
+   */
+  maySetAtOnce(key: Uint8Array, valueBytes: number, nowMs: number): boolean {
+    const { partition, entry } = this;
+    const isSmall = key.length <= this.maxKeyBytes && valueBytes <= partition.table.layout.fragmentAboveBytes;
+    if (!isSmall || this.cap.isLimited) return false;
+    if (this.placement.roomBytes('write') < recordBytes(RECORD_VALUE, key.length, valueBytes, true)) return false;
+    const found = this.glance(key);
+    if (found === 'miss') entry.location = 0;
+    if (found !== 'hit') return found === 'miss';
+    const { expiresAtMs } = partition.found;
+    return expiresAtMs === 0 || expiresAtMs > Math.max(nowMs, this.clock);
+  }
+
+  /** As `set` at the store's time, after `maySetAtOnce`, whose look-up it goes by. */
+  setAtOnce(key: Uint8Array, value: Uint8Array, version: number, expiresAtMs: number, isPacked: boolean): void {
+    const { partition, refs } = this;
+    const { tag, location } = this.entry;
+    const kind = isPacked ? RECORD_PACKED : RECORD_VALUE;
+    const size = recordBytes(kind, key.length, value.length, expiresAtMs > 0);
+    let expiringBytes = expiresAtMs > 0 ? size : 0;
+    refs.clear();
+    if (location !== 0) {
+      refs.add(tag, location, partition.found.sizeBytes);
+      if (partition.found.expiresAtMs > 0) expiringBytes -= partition.found.sizeBytes;
+    }
+    const to = partition.append(this.placement.headOf('write'), kind, key, value, version, expiresAtMs, 0, size);
+    this.values.put(key, to, tag, refs, expiringBytes);
+    this.tidy(size);
   }
 
   /** Sees to it that what is stored may grow by `bytes`, by several writes that follow. @throws DcacheError STORE_FULL */
@@ -397,6 +432,7 @@ export class SegmentStore {
    * fragments; else a fragment that is lost counts as a key.
    */
   lose(numbers: readonly number[]): void {
+    this.losses++;
     this.values.news?.onAllChanged();
     const byNumber = new Map(numbers.map((number) => [number, new RecordRefs()]));
     for (const { tag, location } of this.partition.recordsIn(new Set(numbers))) {
@@ -534,8 +570,10 @@ export class SegmentStore {
     }
   }
 
-  private advanceClock(nowMs: number): void {
+  /** Returns the store's time then. */
+  advanceClock(nowMs: number): number {
     if (nowMs > this.clock) this.clock = nowMs;
+    return this.clock;
   }
 
   private holds(condition: Condition, tag: number, key: Uint8Array): boolean {

@@ -18,7 +18,9 @@ import { MIN_FRAGMENT_BYTES, Values } from './values.js';
 
 /** Entry, its objects and header; what is said of superseded records; entries of the index. */
 const FIXED_BYTES = 1024;
-/** The same for each fragment, new and superseded. */
+/** What a set costs at most beside key and value, where its record fits the open segment. */
+export const SMALL_SET_BYTES = FIXED_BYTES + 32;
+/** The same as FIXED_BYTES for each fragment, new and superseded. */
 const FRAGMENT_BYTES = 128;
 /** Of a value that is written in pieces (actors/ecc/large-writes.ts), each of which is asked about anew: the log lets go of what is applied. */
 const LOGGED_PIECES_BYTES = 4 * LIMITS.valuePieceBytes;

@@ -9,6 +9,7 @@ import { runs } from '../support/effort.js';
 import { unlimitedMemory } from '../support/unlimited-memory.js';
 import { applyAll, groupOf, life, newMap } from '../cluster/some-maps.js';
 import { playGroup } from './group-play.js';
+import { type Effect, recordingPort } from './recording-port.js';
 
 const CODES: readonly (readonly [number, number])[] = [
   [1, 0],
@@ -45,8 +46,10 @@ describe('a group under random interleavings', () => {
 
 test('the opening Append of an epoch that the map has not come to is refused, and accepted when it has', () => {
   const map = newMap(2, 1);
+  const effects: Effect[] = [];
   const replica = new GroupReplica(
     {
+      port: recordingPort(effects),
       self: life(3),
       k: 2,
       m: 1,
@@ -61,7 +64,7 @@ test('the opening Append of an epoch that the map has not come to is refused, an
     ...{ prevIndex: 0, prevEpoch: 0, commitIndex: 0, askedBytes: 0 },
   };
   const statuses = (): unknown[] =>
-    replica.takeEffects().flatMap((effect) => {
+    effects.splice(0).flatMap((effect) => {
       return effect.type === 'send' && effect.message.type === 'append-reply' ? [effect.message.status] : [];
     });
   replica.onMessage(life(1), opening, 0);

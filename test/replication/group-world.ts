@@ -240,7 +240,8 @@ export class GroupWorld {
     const group = maps[node.mapIndex]?.groups[0];
     if (group === undefined) return;
     if (node.replica === undefined) {
-      node.replica = this.members.newReplica(node.self, group);
+      node.effects = [];
+      node.replica = this.members.newReplica(node.self, group, node.effects);
       this.links.introduce(node);
     } else node.replica.onMap(group);
     this.carryOut(node);
@@ -252,7 +253,7 @@ export class GroupWorld {
   }
 
   private carryOut(node: GroupNode): void {
-    for (const effect of node.replica?.takeEffects() ?? []) {
+    for (const effect of node.replica === undefined ? [] : node.effects.splice(0)) {
       switch (effect.type) {
         case 'send': {
           const to = this.nodes.find(({ nodeId }) => nodeId === effect.to);

@@ -16,6 +16,7 @@ import { SipKeyHash } from '../../src/store/key-hash.js';
 import { STANDARD_LAYOUT } from '../../src/store/layout.js';
 import { PartitionStore } from '../../src/store/partition-store.js';
 import { unlimitedMemory } from '../support/unlimited-memory.js';
+import { recordingPort } from './recording-port.js';
 
 const HOLDER = 'a' as NodeId;
 const BACKUP = { nodeId: 'b' as NodeId, incarnation: 1 as Incarnation };
@@ -39,7 +40,7 @@ export function playHeldUpAck(): void {
       memory,
       sums: new KeptSums(() => ({ heldBytes: 0, promisedBytes: 0 })),
       pace: new TransferPace(),
-      emit: () => undefined,
+      port: recordingPort([]),
     },
     { epoch: EPOCH, backups: [BACKUP], learners: [], holder: HOLDER, versionFloor: 1_000_000 },
   );

@@ -1,6 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { checkCode } from '../../src/cluster/code-layout.js';
 import { leastCapBytes, mostPlaces, reserveBytes, type NodeShape } from '../../src/replication/memory-reserve.js';
+import { KeptSums } from '../../src/replication/kept-sums.js';
 import { NodeMemory } from '../../src/replication/node-memory.js';
 import { SegmentLayout, STANDARD_LAYOUT } from '../../src/store/layout.js';
 import { SlabPool } from '../../src/store/slab-pool.js';
@@ -77,14 +78,15 @@ describe('the memory of a node', () => {
   test('has room for one place more when as much is free as one of its places takes', () => {
     const memory = memoryOf('noeviction');
     const free = memory.freeBytes;
-    const use = (heldBytes: number) => memory.join({ heldBytes, promisedBytes: 0, parityBytes: 0 });
+    const use = (heldBytes: number) =>
+      memory.join({ sums: new KeptSums(() => ({ heldBytes, promisedBytes: 0 })), parityBytes: 0 });
     use(free / 2);
     expect(memory.mostPlaces(5)).toBe(10);
     use(free / 3 + 10);
     expect(memory.mostPlaces(5)).toBe(5);
     // A policy that evicts makes room.
     const evicting = memoryOf('lru');
-    evicting.join({ heldBytes: free, promisedBytes: 0, parityBytes: 0 });
+    evicting.join({ sums: new KeptSums(() => ({ heldBytes: free, promisedBytes: 0 })), parityBytes: 0 });
     expect(evicting.mostPlaces(5)).toBeGreaterThan(50);
   });
 });

@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest';
+import { KeptSums } from '../../src/replication/kept-sums.js';
 import { NodeMemory, type MemoryUser } from '../../src/replication/node-memory.js';
 import { STANDARD_LAYOUT } from '../../src/store/layout.js';
 import type { EvictionPolicy } from '../../src/store/memory-cap.js';
@@ -19,7 +20,10 @@ function full(policy: EvictionPolicy, ...parityMib: readonly number[]): NodeMemo
 }
 
 // Parity is of the pool; where the test has none, what it stands for is held beside.
-const user = (bytes: number): MemoryUser => ({ heldBytes: bytes, promisedBytes: 0, parityBytes: bytes });
+const user = (bytes: number): MemoryUser => ({
+  sums: new KeptSums(() => ({ heldBytes: bytes, promisedBytes: 0 })),
+  parityBytes: bytes,
+});
 
 test.each(['lru', 'ttl'] as const)(
   'with %s, a full node calls on those whose parity takes most, and the others wait',

@@ -3,7 +3,7 @@ import { beforeEach, describe, expect, test } from 'vitest';
 import type { Incarnation, NodeId } from '../../src/base/ids.js';
 import type { GroupMember } from '../../src/cluster/cluster-map.js';
 import { KeptSums } from '../../src/replication/kept-sums.js';
-import type { Append, AppendReply, Effect } from '../../src/replication/messages.js';
+import type { Append, AppendReply } from '../../src/replication/messages.js';
 import { EMPTY_HEADER } from '../../src/replication/entry-codec.js';
 import { LIMITS } from '../../src/base/limits.js';
 import { PartitionLog } from '../../src/replication/partition-log.js';
@@ -16,6 +16,7 @@ import { STANDARD_LAYOUT } from '../../src/store/layout.js';
 import { PartitionStore } from '../../src/store/partition-store.js';
 import { SlabPool } from '../../src/store/slab-pool.js';
 import { playHeldUpAck } from './held-up-ack.js';
+import { type Effect, recordingPort } from './recording-port.js';
 
 const member = (name: string, life = 1): GroupMember => ({ nodeId: name as NodeId, incarnation: life as Incarnation });
 const [b, c] = [member('b'), member('c')];
@@ -41,7 +42,7 @@ beforeEach(() => {
       memory: unlimitedMemory(),
       sums: new KeptSums(() => ({ heldBytes: 0, promisedBytes: 0 })),
       pace: new TransferPace(),
-      emit: (effect) => effects.push(effect),
+      port: recordingPort(effects),
     },
     { epoch: 2, backups: [b, c], learners: [], holder: HOLDER, versionFloor: 1_000_000 },
   );
@@ -111,6 +112,19 @@ describe('a change', () => {
     reply(c, index);
     expect(primary.commitIndex).toBe(index);
     expect(effects).toContainEqual({ type: 'committed', position: 0, index });
+  });
+
+  test('keeps the primary from its rest until all members have been told that it is committed, and have answered', () => {
+    const index = set();
+    for (const member of [b, c]) reply(member, index);
+    expect(primary.isAtRest).toBe(false);
+    primary.flush(NOW + 10);
+    expect(primary.isAtRest).toBe(false);
+    for (const member of [b, c]) reply(member, index);
+    expect(primary.isAtRest).toBe(true);
+    const before = effects.length;
+    primary.flush(NOW + 60_000);
+    expect(effects).toHaveLength(before);
   });
 
   test('is not committed by an acknowledgement of another epoch (I5)', () => {

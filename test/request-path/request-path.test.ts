@@ -34,10 +34,10 @@ describe.each([
     isGuarded: false,
     options: {},
     bounds: [
-      { words: SET, atOnce: 1, calls: 1250, files: 95 },
-      { words: SET, atOnce: 16, calls: 1100, files: 80 },
-      { words: GET, atOnce: 1, calls: 200, files: 46 },
-      { words: GET, atOnce: 16, calls: 170, files: 44 },
+      { words: SET, atOnce: 1, calls: 980, files: 87 },
+      { words: SET, atOnce: 16, calls: 860, files: 77 },
+      { words: GET, atOnce: 1, calls: 180, files: 47 },
+      { words: GET, atOnce: 16, calls: 160, files: 45 },
     ],
   },
   {
@@ -45,10 +45,10 @@ describe.each([
     isGuarded: true,
     options: { maxMemory: '200mb', eviction: 'lru', compression: 'on' },
     bounds: [
-      { words: SET_FOR_A_WHILE, atOnce: 1, calls: 2300, files: 96 },
-      { words: SET_FOR_A_WHILE, atOnce: 16, calls: 1700, files: 86 },
-      { words: GET, atOnce: 1, calls: 290, files: 50 },
-      { words: GET, atOnce: 16, calls: 230, files: 47 },
+      { words: SET_FOR_A_WHILE, atOnce: 1, calls: 1500, files: 93 },
+      { words: SET_FOR_A_WHILE, atOnce: 16, calls: 1150, files: 83 },
+      { words: GET, atOnce: 1, calls: 240, files: 50 },
+      { words: GET, atOnce: 16, calls: 215, files: 47 },
     ],
   },
 ] satisfies { name: string; isGuarded: boolean; options: NodeOptions; bounds: Bound[] }[])(

@@ -1,5 +1,6 @@
 /** Between tests, which like to wait, and a node, which calls back. */
-import { type Forwarder, PendingRequest } from '../../src/actors/data/request-router.js';
+import { pendingOf, type PendingRequest } from '../../src/actors/data/pending-request.js';
+import type { Forwarder } from '../../src/actors/data/request-router.js';
 import { asDcacheError, type DcacheError } from '../../src/base/errors.js';
 import type { KvPlane } from '../../src/actors/rpc-server.js';
 import { answerTo } from '../../src/service/ask.js';
@@ -49,5 +50,6 @@ export function pendingRequest<Request extends KvRequest>(
 ): PendingRequest<Request> {
   const caller = { onReply: settle, onFailure: settle };
   const among = { onSettled: () => undefined, onForwardFailed: () => undefined };
-  return new PendingRequest(request, requestBytes(request), false, 1_000, 1_000, caller, among);
+  const terms = { among, bytes: requestBytes(request), timeoutMs: 1_000, deadlineMs: 1_000 };
+  return Object.assign(pendingOf(request, caller), terms);
 }

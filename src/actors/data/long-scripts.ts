@@ -13,7 +13,7 @@ import {
   type ScriptedTransaction,
 } from '../../store/scripts.js';
 import type { Scheduler } from '../runtime/scheduler.js';
-import type { PendingRequest } from './request-router.js';
+import type { PendingRequest } from './pending-request.js';
 
 interface UnderWay {
   readonly pending: PendingRequest;

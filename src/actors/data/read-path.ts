@@ -5,7 +5,7 @@
  * A question or its answer can be lost; reads have no effect, so one that stays open is simply asked again.
  */
 import type { ReadRequest } from '../../store/requests.js';
-import type { PendingRequest } from './request-router.js';
+import type { PendingRequest } from './pending-request.js';
 
 export type PendingRead = PendingRequest<ReadRequest>;
 

@@ -23,13 +23,8 @@ import type { ControlEvent } from '../control/events.js';
 import { PacedClock } from '../runtime/scheduler.js';
 import { LongScripts } from './long-scripts.js';
 import { ReadPath, type PendingRead } from './read-path.js';
-import {
-  lacksNodes,
-  noLeaderError,
-  type PendingRequest,
-  RequestRouter,
-  type RequestRouterParts,
-} from './request-router.js';
+import type { PendingRequest } from './pending-request.js';
+import { lacksNodes, noLeaderError, RequestRouter, type RequestRouterParts } from './request-router.js';
 import { ScriptPath, type PendingScript } from './script-path.js';
 import type { StateMachine } from './state-machine.js';
 import type { PieceSizes } from './upload-queue.js';

@@ -13,7 +13,7 @@ import { withLastDeletes } from '../../store/last-deletes.js';
 import { type Caller, type KeyEvent, type KvReply, type KvRequest, requestBytes } from '../../store/requests.js';
 import { isLongScript, type ScriptedTransaction, type ScriptEngine } from '../../store/scripts.js';
 import type { LongScripts } from './long-scripts.js';
-import type { PendingRequest } from './request-router.js';
+import type { PendingRequest } from './pending-request.js';
 
 export type PendingScript = PendingRequest<ScriptedTransaction>;
 

@@ -7,7 +7,7 @@ import { assertNever } from '../../base/assert.js';
 import { LIMITS } from '../../base/limits.js';
 import type { LoggedWrite, ValueWrite } from '../../store/logged-writes.js';
 import { EMPTY_BYTES } from '../../base/bytes.js';
-import type { PendingRequest } from './request-router.js';
+import type { PendingRequest } from './pending-request.js';
 
 export type PendingLarge = PendingRequest<ValueWrite>;
 

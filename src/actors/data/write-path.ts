@@ -14,7 +14,7 @@ import { encodeWriteBatch, WRITE_OVERHEAD_BYTES, type WriteBatch } from '../../s
 import { NotedMisses } from '../../store/kv-decisions.js';
 import { requestBytes, type KeyWrite, type WriteReply, type WriteRequest } from '../../store/requests.js';
 import type { LoggedWrite } from '../../store/logged-writes.js';
-import type { PendingRequest } from './request-router.js';
+import type { PendingRequest } from './pending-request.js';
 import { PIECE_SIZES, UploadQueue, type PieceSizes, type UploadStep } from './upload-queue.js';
 
 export type PendingWrite = PendingRequest<WriteRequest>;

@@ -63,9 +63,9 @@ export class Admission {
       return this.refuse(bytes, 'more than the cap ever leaves for one value', 'split it over several keys');
     }
     memory.ask(bytes, nowMs);
+    this.parts.onWaiting();
     if (this.isFull(sinceMs, nowMs)) return this.refuse(bytes, 'and no memory is coming back');
     if (this.isImpatient(sinceMs, timeoutMs, nowMs)) return this.refuse(bytes, 'and not enough has come free in time');
-    this.parts.onWaiting();
     return cost;
   }
 
@@ -76,9 +76,8 @@ export class Admission {
   waitsOn(cost: WriteCost, sinceMs: number, timeoutMs: number, nowMs: number): boolean {
     if (this.hasRoomFor(cost)) return false;
     this.parts.primary.memory.ask(cost.bytes, nowMs);
-    if (this.isFull(sinceMs, nowMs) || this.isImpatient(sinceMs, timeoutMs, nowMs)) return false;
     this.parts.onWaiting();
-    return true;
+    return !this.isFull(sinceMs, nowMs) && !this.isImpatient(sinceMs, timeoutMs, nowMs);
   }
 
   private hasRoomFor({ bytes, grows }: WriteCost): boolean {

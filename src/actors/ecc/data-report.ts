@@ -68,8 +68,10 @@ function sameNumbers(a: DataReport, b: DataReport): boolean {
   return numbers(a) === numbers(b);
 }
 
-/** @param k data positions of a group. */
-/** Where the memory of a node is (data-plane.ts, ECC_BYTES). Exact: segments and shards are of one pool. */
+/**
+ * Where the memory of a node is (data-plane.ts, ECC_BYTES). Exact: segments and shards are of one pool.
+ * @param k data positions of a group
+ */
 export function statsOf(replicas: Iterable<Replica>, k: number, memory: NodeMemory | undefined): DataStats {
   const bytesFor = { live: 0, dead: 0, index: 0, parity: 0, tail: 0, other: 0 };
   let keys = 0;

@@ -15,13 +15,8 @@ import type { ClusterView } from '../../cluster/view.js';
 import { NONE_MARKED, sumOfCounts } from '../../store/databases.js';
 import { isWrite, type KvReply, type KvRequest, type ScanEntry } from '../../store/requests.js';
 import type { ScanReply, ScanRequest } from '../../store/scan-page.js';
-import {
-  lacksNodes,
-  noLeaderError,
-  type PendingRequest,
-  RequestRouter,
-  type RequestRouterParts,
-} from '../data/request-router.js';
+import type { PendingRequest } from '../data/pending-request.js';
+import { lacksNodes, noLeaderError, RequestRouter, type RequestRouterParts } from '../data/request-router.js';
 import type { Troubles } from './troubles.js';
 
 /** Longest wait of a request that was refused elsewhere. */
@@ -46,6 +41,8 @@ interface Route {
 }
 
 export class EccRouter extends RequestRouter<EccRouterParts> {
+  /** Too few nodes are up, or too few members of some group. Only read by others: it is decided when it changes. */
+  isHindered = false;
   private map: ClusterMap = EMPTY_MAP;
   /** By number of the partition. Empty until there are groups. */
   private routes: readonly Route[] = [];
@@ -90,7 +87,7 @@ export class EccRouter extends RequestRouter<EccRouterParts> {
   onView(view: ClusterView): void {
     this.view = view;
     this.planRoutes();
-    this.unpark();
+    this.onTroubles();
   }
 
   onObstacle(message: string | undefined): void {
@@ -99,6 +96,7 @@ export class EccRouter extends RequestRouter<EccRouterParts> {
 
   /** Too few members of other groups are up than before. */
   onTroubles(): void {
+    this.isHindered = this.shortage !== undefined || this.parts.troubles.isAnyTold;
     this.unpark();
   }
 
@@ -174,7 +172,7 @@ export class EccRouter extends RequestRouter<EccRouterParts> {
   /** Takes the request to whoever leads the partition. */
   private take(pending: PendingRequest, route: Route): void {
     const { name, primary, address } = route;
-    const trouble = this.parts.troubles.withoutPrimary(name);
+    const trouble = this.isHindered ? this.parts.troubles.withoutPrimary(name) : undefined;
     if (trouble !== undefined) return pending.failed(this.shortage ?? trouble);
     if (primary === undefined) return this.park(pending);
     if (primary === this.parts.self) {
@@ -185,7 +183,7 @@ export class EccRouter extends RequestRouter<EccRouterParts> {
       const told = `this node is not the primary of partition ${name.group}.${name.position}; ${primary} is`;
       return pending.failed(new DcacheError('WRONG_NODE', told));
     }
-    if (address === '' || this.shortage !== undefined) this.park(pending);
+    if (address === '' || (this.isHindered && this.shortage !== undefined)) this.park(pending);
     else {
       pending.askedOf = primary;
       this.forward(pending, address);

@@ -6,10 +6,11 @@ import type { Repacking } from '../../store/repacking.js';
 import type { KeyWrite } from '../../store/requests.js';
 import type { ScriptEngine } from '../../store/scripts.js';
 import type { KeyWatch } from '../../store/watch/key-watch.js';
-import type { PendingRequest } from '../data/request-router.js';
+import type { PendingRequest } from '../data/pending-request.js';
 import type { PieceSizes } from '../data/upload-queue.js';
 import type { Scheduler } from '../runtime/scheduler.js';
 import type { Slices } from '../runtime/slices.js';
+import type { GroupSteps } from './group-steps.js';
 import type { NearRules } from './near-holds.js';
 import type { DataLinks } from './ports.js';
 import type { RebuildScheduler } from '../recovery/rebuild-scheduler.js';
@@ -28,7 +29,7 @@ export interface NodeParts {
   /** Reads are confirmed by the other members; else the lease is enough. */
   readonly confirmsReads: boolean;
   /** Makes values smaller before they are stored. */
-  pack(write: KeyWrite): KeyWrite;
+  readonly pack: (write: KeyWrite) => KeyWrite;
   /** What is to be stored of the value of `key`; undefined: it stays as it is. */
   packValue(key: Uint8Array, value: Uint8Array): Uint8Array | undefined;
   /** For a partition that this node leads from now on. */
@@ -47,6 +48,8 @@ export interface NodeParts {
   readonly rebuildDelayMs: number;
   readonly logger: Logger;
   readonly metrics: Metrics;
+  /** Whether `shortage`, `troubles` or `diskTrouble` may have something to say. */
+  readonly isHindered: () => boolean;
   shortage(): DcacheError | undefined;
   readonly troubles: Troubles;
   giveBack(pending: PendingRequest): void;
@@ -62,6 +65,7 @@ export interface GroupParts extends NodeParts {
   /** For upkeep, which may wait. */
   readonly slices: Slices;
   readonly turns: RebuildScheduler;
+  readonly steps: GroupSteps;
   /** Scrubs this stripe soon. */
   suspect(group: number, stripe: number): void;
   /** Lets the cores of all groups say what is to be done, and does it. */

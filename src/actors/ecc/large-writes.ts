@@ -11,7 +11,7 @@ import { LIMITS } from '../../base/limits.js';
 import type { ValueWrite } from '../../store/logged-writes.js';
 import type { KeyWrite, KvRequest, PinnedValue, WriteReply } from '../../store/requests.js';
 import type { FragmentRun } from '../../store/values.js';
-import type { PendingRequest } from '../data/request-router.js';
+import type { PendingRequest } from '../data/pending-request.js';
 import type { PieceSizes } from '../data/upload-queue.js';
 import type { Scheduler } from '../runtime/scheduler.js';
 import type { LedPartition } from './replica.js';

@@ -1,58 +1,132 @@
 /**
  * One group that this node has a part in: its replica, a service for every partition that it leads, and its recovery. Feeds the
- * pure core and carries out what comes out of it. Owned by LocalGroups.
+ * pure core, and is its port. LocalGroups opens and closes it; requests and messages come here directly.
  */
-import { assert, assertNever } from '../../base/assert.js';
-import type { Logger } from '../../base/log.js';
+import { assert } from '../../base/assert.js';
+import type { NodeId } from '../../base/ids.js';
 import type { Group, GroupMember } from '../../cluster/cluster-map.js';
 import { COLLECTIONS_CLUSTER_VERSION, FLUSH_CLUSTER_VERSION } from '../../cluster/cluster-version.js';
-import type { DataMessage, Effect, ShardRequest } from '../../replication/messages.js';
+import type { DataMessage, GroupPort, ShardRequest } from '../../replication/messages.js';
 import { Recovery } from '../recovery.js';
 import { PacedClock } from '../runtime/scheduler.js';
 import { NearHolds } from './near-holds.js';
 import { Decisions, type LedPartition, type Replica } from './replica.js';
 import type { GroupParts } from './group-parts.js';
+import { HandOver } from './hand-over.js';
 import type { MeteredPlace } from './load-meter.js';
 import { PartitionService } from './partition-service.js';
 import { ReadConfirmation } from './read-confirmation.js';
 
-export interface StepResult {
-  readonly rolesChanged: boolean;
-  /** It has been let go of as planned. */
-  readonly handedOver: boolean;
-}
-
-export class LocalGroup {
+export class LocalGroup implements GroupPort {
   readonly id: number;
   readonly replica: Replica;
   readonly recovery: Recovery;
-  /** Something has happened in it in this turn: it is to `step`. LocalGroups' own. */
+  readonly handOver: HandOver;
+  /** By position, of the partitions that this node leads. Only read by others. */
+  readonly services: (PartitionService | undefined)[] = [];
+  /** It will step in this turn. GroupSteps' own. */
   isDue = false;
+  /** While ticks have nothing to do here: what it has to report then. */
+  private restingReport: ReturnType<Replica['report']> | undefined;
   private readonly confirmation: ReadConfirmation | undefined;
   private readonly parts: GroupParts;
-  /** By position. */
-  private readonly services: (PartitionService | undefined)[] = [];
   /** By position, of what has ever been led here. */
   private readonly holds = new Map<number, NearHolds>();
-  private readonly handOver: HandOver;
+  /** The core is sending: what it says meanwhile is seen to in this very step. */
+  private isFlushing = false;
+  // What the core has said, for the next step.
+  private hasOtherRoles = false;
+  private committed: number[] = [];
+  private readonly needed: (readonly [position: number, number: number])[] = [];
   /** What waits here may have waited for the disk. */
   private hasDiskNews = false;
 
-  constructor(group: Group, replica: Replica, parts: GroupParts) {
-    const { logger } = parts;
+  constructor(group: Group, newReplica: (port: GroupPort) => Replica, parts: GroupParts) {
+    const { spec, scheduler, links, logger } = parts;
     this.id = group.id;
-    this.replica = replica;
     this.parts = parts;
+    const replica = (this.replica = newReplica(this));
     this.recovery = new Recovery(group, replica, { primary: (position) => this.services[position]?.primary }, parts);
-    const { spec, scheduler, links } = parts;
     const asking = { self: spec.self, k: spec.k, scheduler, send: links.send.bind(links) };
     this.confirmation = parts.confirmsReads ? new ReadConfirmation(group, asking) : undefined;
     const isStuck = (): boolean => parts.diskTrouble() !== undefined;
     this.handOver = new HandOver({ group: group.id, replica, logger, services: () => this.led(), isStuck });
   }
 
-  service(position: number): PartitionService | undefined {
-    return this.services[position];
+  onMessage(from: GroupMember, message: DataMessage, nowMs: number): void {
+    const { steps } = this.parts;
+    if (message.type === 'shard-request') this.serveShards(from, message);
+    else if (message.type === 'shard-reply') {
+      if (this.confirmation?.onReply(from, message) !== true) this.recovery.onReply(from, message);
+    } else if (message.type === 'shard-suspect') this.parts.suspect(message.group, message.stripe);
+    else this.replica.onMessage(from, message, nowMs);
+    // A backup has answered at once.
+    if (message.type !== 'append' || steps.parts.reclaim.isUnderWay) steps.later(this);
+  }
+
+  /** Lets the core send, and sees to what it has said since the last step. Whether services have come or gone. */
+  step(nowMs: number): boolean {
+    this.restingReport = undefined;
+    this.isFlushing = true;
+    this.replica.flush(nowMs);
+    this.isFlushing = false;
+    const { hasOtherRoles, committed, needed } = this;
+    this.hasOtherRoles = false;
+    this.committed = [];
+    if (needed.length > 0) for (const segment of needed.splice(0)) this.recovery.onNeeded(...segment);
+    if (hasOtherRoles) this.takeRoles();
+    for (const position of committed) this.services[position]?.onProgress();
+    if (this.hasDiskNews) {
+      this.hasDiskNews = false;
+      for (const service of this.led()) if (service.isWaiting) service.onProgress();
+    }
+    return hasOtherRoles;
+  }
+
+  // ------------------------------------------------------------------ GroupPort
+
+  send(to: NodeId, message: DataMessage): void {
+    const { metrics, links } = this.parts;
+    if (message.type === 'transfer-segment') {
+      metrics.counter('transferBytes', { as: 'bytes' }).add(message.image.bytes.length);
+    } else if (message.type === 'transfer-facts') {
+      metrics.counter('transferBytes', { as: 'kept' }).add(message.length);
+    }
+    links.send(to, message);
+  }
+
+  onCommitted(position: number): void {
+    if (!this.committed.includes(position)) this.committed.push(position);
+    if (!this.isFlushing) this.parts.steps.later(this);
+  }
+
+  onSegmentNeeded(position: number, number: number): void {
+    this.needed.push([position, number]);
+    if (!this.isFlushing) this.parts.steps.later(this);
+  }
+
+  onRolesChanged(): void {
+    this.hasOtherRoles = true;
+    if (!this.isFlushing) this.parts.steps.later(this);
+  }
+
+  onMisdirected(): void {
+    this.parts.metrics.counter('misdirected', {}).add();
+  }
+
+  onLacksCommitted(): void {
+    this.parts.onOldDisk(this.id);
+  }
+
+  // ------------------------------------------------------------------ what is rare
+
+  get isAtRest(): boolean {
+    return this.restingReport !== undefined && !this.isDue;
+  }
+
+  /** After a step. */
+  maybeRest(nowMs: number): void {
+    if (!this.handOver.isAskedFor && this.replica.isAtRest) this.restingReport = this.replica.report(nowMs);
   }
 
   /** Of the partitions that this node leads. */
@@ -84,6 +158,7 @@ export class LocalGroup {
 
   /** That it has let go is said when no near cache answers for it any more: the next primary waits for no lease then (I30 e). */
   report(nowMs: number): ReturnType<Replica['report']> {
+    if (this.restingReport !== undefined && !this.isDue) return this.restingReport;
     const report = this.replica.report(nowMs);
     const isHeld = report.letGo.length > 0 && [...this.holds.values()].some(({ isEmpty }) => !isEmpty);
     return isHeld ? { ...report, letGo: [] } : report;
@@ -103,37 +178,6 @@ export class LocalGroup {
   onDiskProgress(): void {
     this.replica.onFlushed();
     this.hasDiskNews = true;
-  }
-
-  beginHandOver(epoch: number): void {
-    this.handOver.begin(epoch, this.parts.scheduler.nowMs());
-  }
-
-  onMessage(from: GroupMember, message: DataMessage, nowMs: number): void {
-    if (message.type === 'shard-request') this.serveShards(from, message);
-    else if (message.type === 'shard-reply') {
-      if (this.confirmation?.onReply(from, message) !== true) this.recovery.onReply(from, message);
-    } else if (message.type === 'shard-suspect') this.parts.suspect(message.group, message.stripe);
-    else this.replica.onMessage(from, message, nowMs);
-  }
-
-  /** Lets the core say what is to be done, and does it. What that leads to here is for the next turn. */
-  step(nowMs: number): StepResult {
-    let rolesChanged = false;
-    this.replica.flush(nowMs);
-    const committed: number[] = [];
-    for (const effect of this.replica.takeEffects()) {
-      if (effect.type === 'roles-changed') rolesChanged = true;
-      else if (effect.type !== 'committed') this.carryOut(effect);
-      else if (!committed.includes(effect.position)) committed.push(effect.position);
-    }
-    if (rolesChanged) this.takeRoles();
-    for (const position of committed) this.services[position]?.onProgress();
-    if (this.hasDiskNews) {
-      this.hasDiskNews = false;
-      for (const service of this.led()) if (service.isWaiting) service.onProgress();
-    }
-    return { rolesChanged, handedOver: this.handOver.step(nowMs) };
   }
 
   /** Counts segments that parity shards have as well among those that may give way. */
@@ -156,31 +200,6 @@ export class LocalGroup {
     this.confirmation?.stop();
     this.recovery.stop();
     this.replica.close();
-  }
-
-  private carryOut(effect: Exclude<Effect, { type: 'roles-changed' | 'committed' }>): void {
-    switch (effect.type) {
-      case 'send':
-        this.countTransfer(effect.message);
-        return this.parts.links.send(effect.to, effect.message);
-      case 'misdirected':
-        return this.parts.metrics.counter('misdirected', {}).add();
-      case 'lacks-committed':
-        return this.parts.onOldDisk(this.id);
-      case 'segment-needed':
-        return this.recovery.onNeeded(effect.position, effect.number);
-      default:
-        assertNever(effect, 'effect');
-    }
-  }
-
-  private countTransfer(message: DataMessage): void {
-    const { metrics } = this.parts;
-    if (message.type === 'transfer-segment') {
-      metrics.counter('transferBytes', { as: 'bytes' }).add(message.image.bytes.length);
-    } else if (message.type === 'transfer-facts') {
-      metrics.counter('transferBytes', { as: 'kept' }).add(message.length);
-    }
   }
 
   private takeRoles(): void {
@@ -210,7 +229,7 @@ export class LocalGroup {
       endsKeysAtOnce: () => this.parts.clusterVersion() >= FLUSH_CLUSTER_VERSION,
       knowsCollections: () => this.parts.clusterVersion() >= COLLECTIONS_CLUSTER_VERSION,
       repacking: this.parts.newRepacking(),
-      pack: (write) => this.parts.pack(write),
+      pack: this.parts.pack,
       packValue: (key, value) => this.parts.packValue(key, value),
       scripts: this.parts.scripts,
       watch: this.parts.watch,
@@ -224,9 +243,10 @@ export class LocalGroup {
         metrics.counter('evictions', {}).add(evictions);
       },
       onRefused: () => metrics.counter('refusedWrites', {}).add(),
+      isHindered: this.parts.isHindered,
       shortage: () => this.parts.shortage() ?? this.parts.troubles.withoutMember({ group: this.id, position }),
       diskTrouble: () => this.parts.diskTrouble(),
-      onChanged: () => this.parts.pumpLater(this.id),
+      onChanged: () => this.parts.steps.later(this),
       giveBack: (pending) => this.parts.giveBack(pending),
     });
   }
@@ -265,78 +285,6 @@ export class LocalGroup {
       epoch: replica.epoch,
       ...replica.shardsOf(stripe),
     });
-  }
-}
-
-/** Several round trips between nodes that are busy. */
-const PATIENCE_MS = 500;
-
-interface HandOverParts {
-  readonly group: number;
-  readonly replica: Pick<Replica, 'epoch' | 'letGo'>;
-  readonly logger: Logger;
-  /** Of the partitions that are led here. */
-  services(): Iterable<Pick<PartitionService, 'drain' | 'resume' | 'isDrained'>>;
-  /** What is under way will not be committed here. */
-  isStuck?(): boolean;
-}
-
-/**
- * A planned hand-over of what this node leads in one group (cluster/planned-hand-over.ts): drains the partitions, then lets go of
- * them. Reads are answered until then; what would change something waits in its service and, once another node leads, goes there.
- *
- * When draining takes too long, because a backup hangs say, the partitions are served again until the leader asks anew, which it
- * does with its next reply: a plan is no reason to stop.
- */
-export class HandOver {
-  private readonly parts: HandOverParts;
-  /** Epoch in which the group is being handed over; 0: it is not. */
-  private epoch = 0;
-  private sinceMs = 0;
-  private hasLetGo = false;
-
-  constructor(parts: HandOverParts) {
-    this.parts = parts;
-  }
-
-  begin(epoch: number, nowMs: number): void {
-    const isOfAnotherEpoch = epoch !== this.parts.replica.epoch;
-    if (isOfAnotherEpoch) return;
-    const hasBegun = epoch === this.epoch;
-    if (hasBegun) return;
-    this.epoch = epoch;
-    this.sinceMs = nowMs;
-    this.hasLetGo = false;
-    for (const service of this.parts.services()) service.drain();
-  }
-
-  /** To be called when something is committed, when the map has changed, and every few milliseconds. @returns whether it has let go now. */
-  step(nowMs: number): boolean {
-    if (this.epoch === 0) return false;
-    const { group, replica, logger } = this.parts;
-    const { epoch } = this;
-    const drainMs = Math.round(nowMs - this.sinceMs);
-    const isOver = replica.epoch !== this.epoch;
-    if (isOver) return this.end();
-    if (this.hasLetGo) return false;
-    if (this.parts.isStuck?.() === true || [...this.parts.services()].every(({ isDrained }) => isDrained)) {
-      this.hasLetGo = true;
-      replica.letGo(epoch);
-      logger.info({ group, epoch, drainMs }, 'let go of a group as planned');
-      return true;
-    }
-    if (drainMs < PATIENCE_MS) return false;
-    logger.warn(
-      { group, epoch, drainMs },
-      'a planned hand-over takes too long: the group is served until it is asked for again',
-    );
-    return this.end();
-  }
-
-  private end(): false {
-    this.epoch = 0;
-    for (const service of this.parts.services()) service.resume();
-    return false;
   }
 }
 

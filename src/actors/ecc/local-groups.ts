@@ -1,22 +1,15 @@
 /**
- * The groups that this node has a part in (local-group.ts): opens and closes them with the map, hands each its messages, and lets all of
- * them say and do what is due, once a turn. What is for all of them together is here: memory, scrubbing, transfers.
+ * The groups that this node has a part in (local-group.ts): opens and closes them with the map, and looks after what is for all of them together: ticks,
+ * memory, scrubbing, transfers. No request comes by here.
  */
-import {
-  EMPTY_MAP,
-  placeOf,
-  type ClusterMap,
-  type Group,
-  type GroupMember,
-  type PartitionName,
-} from '../../cluster/cluster-map.js';
+import { EMPTY_MAP, placeOf, type ClusterMap, type Group, type GroupMember } from '../../cluster/cluster-map.js';
 import type { GroupEpoch } from '../../cluster/heartbeat.js';
 import { TransferWatch, type TransferReport } from '../../recovery/transfer-watch.js';
 import { type GroupImage, heldBytesOf } from '../../replication/group-image.js';
-import type { DataMessage } from '../../replication/messages.js';
 import type { Checkpoints } from './disk/checkpoints.js';
 import type { GroupParts, NodeParts } from './group-parts.js';
 import type { Inheritance } from './inheritance.js';
+import { GroupSteps } from './group-steps.js';
 import { LocalGroup } from './local-group.js';
 import type { MeteredPlace } from './load-meter.js';
 import type { SegmentStore } from '../../store/segment-store.js';
@@ -47,14 +40,14 @@ export interface LocalGroupsParts extends NodeParts {
 
 export class LocalGroups {
   private readonly parts: LocalGroupsParts;
-  private readonly groups = new Map<number, LocalGroup>();
+  /** By id. Only read by others. */
+  readonly groups = new Map<number, LocalGroup>();
   /** Of the partitions that this node leads. */
   private services: readonly PartitionService[] = [];
   private readonly watch = new TransferWatch();
   private map: ClusterMap = EMPTY_MAP;
   readonly scrubber: Scrubber;
-  /** Those in which something has happened in this turn: with many groups, most requests concern few of them. */
-  private due: LocalGroup[] = [];
+  private readonly steps: GroupSteps;
   private upkeeps = 0;
   private readonly reclaim: MemoryReclaim;
   private readonly groupParts: GroupParts;
@@ -75,8 +68,18 @@ export class LocalGroups {
       () => parts.scheduler.nowMs(),
     );
     this.slices = new Slices(scheduler);
+    this.steps = new GroupSteps({
+      scheduler,
+      reclaim: this.reclaim,
+      onRoles: () => {
+        this.listServices();
+        parts.onRoles();
+      },
+      onHandedOver: () => parts.onHandedOver(),
+    });
     this.groupParts = {
       ...parts,
+      steps: this.steps,
       slices: this.slices,
       buffers: new ShardBuffers(),
       turns: new RebuildScheduler(memory, k + m),
@@ -149,10 +152,6 @@ export class LocalGroups {
     for (const replica of this.replicas()) replica.giveBackKept();
   }
 
-  service({ group, position }: PartitionName): PartitionService | undefined {
-    return this.groups.get(group)?.service(position);
-  }
-
   onMap(map: ClusterMap, mapIndex: number): void {
     const { spec, inheritance, checkpoints } = this.parts;
     const images = inheritance.settle(spec.clusterId, map, mapIndex);
@@ -167,10 +166,15 @@ export class LocalGroups {
         const journal = checkpoints?.of(group.id);
         journal?.onMap(group);
         const inherited = images.get(group.id);
-        const replica = (this.parts.newReplica ?? newGroupReplica)(group, { ...spec, inherited, journal });
+        const newReplica = this.parts.newReplica ?? newGroupReplica;
+        const local = new LocalGroup(
+          group,
+          (port) => newReplica(group, { ...spec, inherited, journal }, port),
+          this.groupParts,
+        );
         if (journal !== undefined) journal.isLacking = (inherited?.damaged ?? 0) > 0;
         this.lacksInherited ||= inherited !== undefined;
-        this.groups.set(group.id, new LocalGroup(group, replica, this.groupParts));
+        this.groups.set(group.id, local);
       }
     }
     this.pump();
@@ -212,7 +216,7 @@ export class LocalGroups {
     const left = this.groups.get(id);
     left?.close();
     this.parts.checkpoints?.close(id);
-    this.due = this.due.filter((group) => group !== left);
+    if (left !== undefined) this.steps.forget(left);
     this.groups.delete(id);
     this.listServices();
   }
@@ -234,21 +238,8 @@ export class LocalGroups {
 
   /** As soon as what has been accepted there is committed and answered. */
   handOver(group: number, epoch: number): void {
-    this.groups.get(group)?.beginHandOver(epoch);
+    this.groups.get(group)?.handOver.begin(epoch, this.parts.scheduler.nowMs());
     this.pumpLater(this.groups.get(group));
-  }
-
-  onMessages(from: GroupMember, messages: readonly DataMessage[]): void {
-    const nowMs = this.parts.scheduler.nowMs();
-    for (const message of messages) {
-      const group = this.groups.get(message.group);
-      // The sender's map is newer, or older, than the one here.
-      if (group === undefined) this.parts.metrics.counter('misdirected', {}).add();
-      else {
-        group.onMessage(from, message, nowMs);
-        this.pumpLater(group);
-      }
-    }
   }
 
   onConnected(peer: GroupMember): void {
@@ -268,7 +259,10 @@ export class LocalGroups {
 
   /** Every few milliseconds: what waits for time or for the lease goes on. */
   tick(): void {
-    this.pump();
+    const awake = [...this.groups.values()].filter(({ isAtRest }) => !isAtRest);
+    this.steps.now(awake);
+    const nowMs = this.parts.scheduler.nowMs();
+    for (const group of awake) group.maybeRest(nowMs);
     this.reclaim.step();
     for (const service of this.services) service.onProgress();
     if (!this.stopped) this.scrubber.tick();
@@ -311,7 +305,7 @@ export class LocalGroups {
   }
 
   stop(): void {
-    this.stopped = true;
+    this.stopped = this.steps.stopped = true;
     this.scrubber.stop();
     for (const { recovery } of this.groups.values()) recovery.stop();
   }
@@ -337,35 +331,11 @@ export class LocalGroups {
   }
 
   private pumpLater(group: LocalGroup | undefined): void {
-    if (group === undefined || group.isDue) return;
-    group.isDue = true;
-    if (this.due.push(group) === 1) this.parts.scheduler.whenGathered(this.pumpDue);
+    if (group !== undefined) this.steps.later(group);
   }
 
-  private readonly pumpDue = (): void => {
-    const { due } = this;
-    this.due = [];
-    for (const group of due) group.isDue = false;
-    this.pump(due);
-  };
-
-  /** Lets the cores say what is to be done, and does it. What that leads to here is for the next turn. */
-  private pump(groups: readonly LocalGroup[] = [...this.groups.values()]): void {
-    if (this.stopped) return;
-    const nowMs = this.parts.scheduler.nowMs();
-    let rolesChanged = false;
-    let handedOver = false;
-    for (const group of groups) {
-      const result = group.step(nowMs);
-      rolesChanged ||= result.rolesChanged;
-      handedOver ||= result.handedOver;
-    }
-    if (rolesChanged) {
-      this.listServices();
-      this.parts.onRoles();
-    }
-    if (handedOver) this.parts.onHandedOver();
-    if (this.reclaim.isUnderWay) this.reclaim.step();
+  private pump(): void {
+    this.steps.now([...this.groups.values()]);
   }
 
   private *scrubbedGroups(): IterableIterator<ScrubbedGroup> {

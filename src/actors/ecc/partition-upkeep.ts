@@ -74,7 +74,7 @@ export class PartitionUpkeep {
     const { store } = this.parts.primary;
     if (store.owesCleaning) this.parts.change(() => store.catchUp(STEP_BYTES));
     const nowMs = this.parts.wallMs();
-    if (store.expirer.dueMs > nowMs && !store.hasToEvict) return store.owesCleaning;
+    if (!store.expirer.isDueAt(nowMs) && !store.hasToEvict) return store.owesCleaning;
     return this.parts.change(() => store.tick(nowMs, STEP_BYTES)).index > 0 || store.owesCleaning;
   }
 

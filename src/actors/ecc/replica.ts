@@ -7,6 +7,7 @@ import type { ErasureCodec } from '../../erasure/erasure-codec.js';
 import type { GroupHoldings } from '../../replication/group-image.js';
 import type { GroupJournal } from '../../replication/group-journal.js';
 import { GroupReplica } from '../../replication/group-replica.js';
+import type { GroupPort } from '../../replication/messages.js';
 import type { NodeMemory, Pressure } from '../../replication/node-memory.js';
 import type { TransferPace } from '../../replication/transfer-pace.js';
 import { seedOfCluster, SipKeyHash } from '../../store/key-hash.js';
@@ -60,6 +61,8 @@ export interface PartitionMemory {
   readonly allowanceBytes: number;
   /** Of the member that is worst off. */
   readonly pressure: Pressure;
+  /** Whether values may grow by a change that costs so much. */
+  hasRoomFor(bytes: number): boolean;
   /** What was set off to free memory is still under way. */
   readonly isReleasing: boolean;
   /** Bytes that come free here when it is over. */
@@ -102,10 +105,10 @@ export interface ReplicaSpec {
   readonly journal?: GroupJournal | undefined;
 }
 
-export function newGroupReplica(group: Group, spec: ReplicaSpec): Replica {
+export function newGroupReplica(group: Group, spec: ReplicaSpec, port: GroupPort): Replica {
   const { clusterId, ...parts } = spec;
   assert(placeOf(group, spec.self.nodeId) >= 0, 'a node has a part in groups in which it has a place');
-  return new GroupReplica({ ...parts, hash: new SipKeyHash(seedOfCluster(clusterId)) }, group);
+  return new GroupReplica({ ...parts, port, hash: new SipKeyHash(seedOfCluster(clusterId)) }, group);
 }
 
 /** Requests that name a key. */
@@ -114,7 +117,7 @@ export type KeyedRequest = Exclude<ReadRequest | WriteRequest, { type: 'scan' | 
 /** What requests mean for the store of a partition, by the same rules as in raft mode (store/kv-decisions.ts). */
 export class Decisions {
   private readonly primary: LedPartition;
-  private readonly misses: NotedMisses;
+  readonly misses: NotedMisses;
   private readonly decisions: KvDecisions;
 
   /** @param epoch in which the primary has begun */
@@ -130,9 +133,18 @@ export class Decisions {
     });
   }
 
-  /** Sealed segments without their bytes that the decision needs, the first in any case. */
-  segmentsNeeded(request: KvRequest): readonly number[] {
-    return segmentsNeeded(this.primary.store, request);
+  /**
+   * Sealed segments without their bytes that the decision needs, the first in any case.
+   * @param isChecked what it will read has been held against what was sealed
+   */
+  segmentsNeeded(request: KvRequest, isChecked = false): readonly number[] {
+    const { store } = this.primary;
+    if (!isChecked) return segmentsNeeded(store, request);
+    const { checksBytes } = store.partition;
+    store.partition.checksBytes = false;
+    const needed = segmentsNeeded(store, request);
+    store.partition.checksBytes = checksBytes;
+    return needed;
   }
 
   write(request: KeyWrite): WriteReply {

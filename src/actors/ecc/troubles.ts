@@ -29,6 +29,11 @@ export class Troubles {
     this.told = troubles;
   }
 
+  /** Else no question here has an answer. */
+  get isAnyTold(): boolean {
+    return this.told.length > 0;
+  }
+
   /** Groups that are lost, ascending. */
   get lostGroups(): readonly number[] {
     return this.current.filter(({ isLost }) => isLost).map(({ group }) => group);

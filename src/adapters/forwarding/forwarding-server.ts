@@ -1,5 +1,7 @@
 /** What is asked of this node on links, by other nodes or by clients: all of them, to be ended together. */
+import { PendingRequest } from '../../actors/data/pending-request.js';
 import { eventLoopScheduler, type Scheduler } from '../../actors/runtime/scheduler.js';
+import { DcacheError } from '../../base/errors.js';
 import { errorFields, type Logger } from '../../base/log.js';
 import type { RpcServer } from '../../actors/rpc-server.js';
 import type { Connection, ConnectionListener } from '../data-link/connection.js';
@@ -142,17 +144,13 @@ class AnsweringLink implements ConnectionListener {
     this.open++;
     // A large value is not copied to find out that it is one.
     const asked = request.type === 'get' ? pinning(request) : request;
-    this.service.ask(visitor, asked, timeoutMs, forwards, {
-      onReply: (reply) => {
-        this.open--;
-        this.add(id, this.answerOf(reply));
-      },
-      onFailure: (error) => {
-        this.open--;
-        this.add(id, { type: 'failed', error });
-      },
-    });
+    this.service.ask(visitor, asked, timeoutMs, forwards, new LinkRequest(id, this.onOutcome));
   }
+
+  private readonly onOutcome = (id: number, outcome: KvAnswer | DcacheError): void => {
+    this.open--;
+    this.add(id, outcome instanceof DcacheError ? { type: 'failed', error: outcome } : this.answerOf(outcome));
+  };
 
   private answerOf(reply: KvAnswer): Answer {
     if (reply.type === 'pinned') {
@@ -196,5 +194,25 @@ class AnsweringLink implements ConnectionListener {
   private maybeEnd(): void {
     if (!this.stopping || this.open + this.answers.bytes + this.leaving > 0) return;
     this.connection.closeWith(CLOSING);
+  }
+}
+
+/** One that has come over a link, where it is known by its id. */
+class LinkRequest extends PendingRequest {
+  private readonly id: number;
+  private readonly onOutcome: (id: number, outcome: KvAnswer | DcacheError) => void;
+
+  constructor(id: number, onOutcome: LinkRequest['onOutcome']) {
+    super();
+    this.id = id;
+    this.onOutcome = onOutcome;
+  }
+
+  protected answered(answer: KvAnswer): void {
+    this.onOutcome(this.id, answer);
+  }
+
+  protected refused(error: DcacheError): void {
+    this.onOutcome(this.id, error);
   }
 }

@@ -45,7 +45,7 @@ export class Place extends InOrder {
     this.batch = batch;
   }
 
-  protected onAnswer(answer: KvAnswer): void {
+  onAnswer(answer: KvAnswer): void {
     let reply: Reply;
     try {
       // A request about a single key is answered in kind.

@@ -124,9 +124,11 @@ export class RequestParser {
       this.args.push(this.args.length === 0 ? this.readName(at, end) : this.join(chunk.subarray(at, end)));
     this.bytes += length;
     this.length = -1;
-    this.pieces = [];
-    this.pieceBytes = 0;
-    this.whole = undefined;
+    if (this.pieceBytes > 0) {
+      this.pieces = [];
+      this.pieceBytes = 0;
+      this.whole = undefined;
+    }
     this.at = end + 2;
     return true;
   }

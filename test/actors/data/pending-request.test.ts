@@ -1,5 +1,5 @@
 import { beforeEach, expect, test } from 'vitest';
-import { PendingRequests, type PendingRequest } from '../../../src/actors/data/request-router.js';
+import { PendingRequests, type PendingRequest } from '../../../src/actors/data/pending-request.js';
 import { DcacheError } from '../../../src/base/errors.js';
 import { LIMITS } from '../../../src/base/limits.js';
 import type { KvReply, KvRequest } from '../../../src/store/requests.js';

@@ -1,6 +1,6 @@
 /** The router of ecc mode on node n1 of three, with services and other nodes that the test plays. */
 import { beforeEach, describe, expect, test } from 'vitest';
-import type { PendingRequest } from '../../../src/actors/data/request-router.js';
+import type { PendingRequest } from '../../../src/actors/data/pending-request.js';
 import { EccRouter } from '../../../src/actors/ecc/ecc-router.js';
 import { Troubles } from '../../../src/actors/ecc/troubles.js';
 import { DcacheError } from '../../../src/base/errors.js';

@@ -1,5 +1,5 @@
 import { beforeEach, expect, test } from 'vitest';
-import { HandOver } from '../../../src/actors/ecc/local-group.js';
+import { HandOver } from '../../../src/actors/ecc/hand-over.js';
 import { NULL_LOGGER } from '../../../src/base/log.js';
 
 class Service {

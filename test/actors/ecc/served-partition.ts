@@ -1,5 +1,5 @@
 /** The service of one partition, with a primary whose commits the test decides, and everything around it in its hands. */
-import type { PendingRequest } from '../../../src/actors/data/request-router.js';
+import type { PendingRequest } from '../../../src/actors/data/pending-request.js';
 import { NearHolds, nearRules } from '../../../src/actors/ecc/near-holds.js';
 import { Decisions } from '../../../src/actors/ecc/replica.js';
 import { PartitionService } from '../../../src/actors/ecc/partition-service.js';
@@ -52,6 +52,8 @@ export class ServedPartition {
   wallMs = 1_000_000;
   /** Whether the other members know a flush as one entry. */
   endsKeysAtOnce = true;
+  /** For every set. */
+  takesGeneralWay = false;
   /** Why waiting is of no use. */
   shortage: DcacheError | undefined;
   readonly rebuilds: Rebuild[] = [];
@@ -65,7 +67,7 @@ export class ServedPartition {
     const { primary, lease, scheduler } = this;
     this.decisions = new Decisions(primary, 1);
     const segmentsNeeded = this.decisions.segmentsNeeded.bind(this.decisions);
-    this.decisions.segmentsNeeded = (request) => [...this.needed, ...segmentsNeeded(request)];
+    this.decisions.segmentsNeeded = (...asked) => [...this.needed, ...segmentsNeeded(...asked)];
     this.service = new PartitionService({
       position: 0,
       primary,
@@ -94,6 +96,7 @@ export class ServedPartition {
       largestWriteBytes: () => 10_000_000,
       onMadeRoom: () => undefined,
       onRefused: () => undefined,
+      isHindered: () => this.takesGeneralWay || this.shortage !== undefined || this.needed.length > 0,
       shortage: () => this.shortage,
       onChanged: () => this.changes++,
       giveBack: (pending) => this.givenBack.push(pending),

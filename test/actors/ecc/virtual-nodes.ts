@@ -90,8 +90,8 @@ export class VirtualNode {
         const codec = codecOf(k, m);
         return { codec, pool: { run: (job) => Promise.resolve(runRebuild(codec, job)) } };
       },
-      newReplica: (group, spec) => {
-        const replica = newGroupReplica(group, spec);
+      newReplica: (group, spec, port) => {
+        const replica = newGroupReplica(group, spec, port);
         this.replicas[group.id] = replica;
         return replica;
       },

@@ -12,6 +12,7 @@ import type { NodeMemory } from '../../../src/replication/node-memory.js';
 import { SipKeyHash } from '../../../src/store/key-hash.js';
 import { SegmentLayout } from '../../../src/store/layout.js';
 import { unlimitedMemory } from '../../support/unlimited-memory.js';
+import { type Effect, recordingPort } from '../recording-port.js';
 
 /** So small that a few hundred writes seal, clean and release. */
 export const LAYOUT = new SegmentLayout([{ count: 0xffff, bytes: 4096 }]);
@@ -27,6 +28,8 @@ export interface GroupNode {
   replica: GroupReplica | undefined;
   /** How many maps it has applied. */
   mapIndex: number;
+  /** What its replica has asked for, and the world has not carried out yet. */
+  effects: Effect[];
 }
 
 export interface GroupNodesParts {
@@ -57,6 +60,7 @@ export class GroupNodes {
       self: undefined,
       replica: undefined,
       mapIndex: 0,
+      effects: [],
     }));
     this.startAll();
   }
@@ -99,11 +103,11 @@ export class GroupNodes {
   }
 
   /** The first map that names the group has come to `self`, which holds nothing. */
-  newReplica(self: GroupMember, group: Group): GroupReplica {
+  newReplica(self: GroupMember, group: Group, effects: Effect[]): GroupReplica {
     const { k, m, codec } = this.parts;
     const hash = new SipKeyHash({ low: 1, high: 2 });
     const parts = { self, k, m, hash, codec, memory: this.newMemory(), layout: LAYOUT, maxKeyBytes: MAX_KEY_BYTES };
-    return new GroupReplica(parts, group);
+    return new GroupReplica({ ...parts, port: recordingPort(effects) }, group);
   }
 
   private newMemory(): NodeMemory {

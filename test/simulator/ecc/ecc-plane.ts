@@ -149,9 +149,12 @@ export class EccSimPlane implements SimPlane {
         codec,
         pool: new SimRebuildPool(codec, thread, ecc.maxRebuildMs, prng.fork(), onRebuild),
       }),
-      newReplica: (group, { clusterId, ...spec }) => {
+      newReplica: (group, { clusterId, ...spec }, port) => {
         const hash = new SipKeyHash(seedOfCluster(clusterId));
-        const replica = new GroupReplica({ ...spec, hash, layout: ecc.layout, maxKeyBytes: ecc.maxKeyBytes }, group);
+        const replica = new GroupReplica(
+          { ...spec, port, hash, layout: ecc.layout, maxKeyBytes: ecc.maxKeyBytes },
+          group,
+        );
         this.life.replicas.set(group.id, replica);
         this.life.memory = spec.memory;
         return replica;

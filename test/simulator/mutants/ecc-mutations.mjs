@@ -61,10 +61,10 @@ export const ECC_MUTATIONS = [
   {
     name: 'script-on-an-old-copy',
     breaks: 'what a script has done is carried out in the turn in which it has read its keys',
-    file: 'src/actors/ecc/partition-service.ts',
+    file: 'src/actors/ecc/partition-scripts.ts',
     find: 'this.carryOutScript(pending, write, done, nowMs);',
     put: `this.parts.scheduler.after(5, () => {
-      if (this.hasEnded || !this.parts.primary.serving) this.parts.giveBack(pending);
+      if (this.service.hasEnded || !this.parts.primary.serving) this.parts.giveBack(pending);
       else this.carryOutScript(pending, { ...write, unchanged: [] }, done, nowMs);
     });`,
   },
@@ -128,8 +128,8 @@ export const ECC_MUTATIONS = [
     name: 'read-without-confirmation',
     breaks: 'I13: a read is answered when every other member knows no later epoch, where clocks may stand still',
     file: 'src/actors/ecc/partition-service.ts',
-    find: '} else if (needsLease && answer.isConfirmed !== true && this.parts.confirmation !== undefined) {',
-    put: '} else if (answer.index < 0 && this.parts.confirmation !== undefined) {',
+    find: '} else if (needsLease && !isConfirmed && this.parts.confirmation !== undefined) {',
+    put: '} else if (isConfirmed && pending.restsOn < 0 && this.parts.confirmation !== undefined) {',
   },
   {
     name: 'grant-without-map-index',
@@ -303,8 +303,8 @@ export const ECC_MUTATIONS = [
     name: 'expired-and-not-removed',
     rare: true,
     breaks: 'I2: a miss is answered once the removal is committed',
-    file: 'src/actors/ecc/partition-service.ts',
-    find: 'const index = isOver ? this.change(() => decisions.removeIfOver(request, nowMs)).index : 0;',
+    file: 'src/actors/ecc/general-way.ts',
+    find: 'const index = isOver ? this.service.change(() => decisions.removeIfOver(request, nowMs)).index : 0;',
     put: 'const index = isOver ? 0 : 0;',
   },
   {

@@ -20,8 +20,8 @@ export const JOURNAL_MUTATIONS = [
     name: 'learner-complete-before-its-image',
     breaks: 'I31: a learner is on its disk before it is in sync',
     file: 'src/replication/receiver.ts',
-    find: 'this.isComplete && this.parts.journal?.mayComplete === false ? answer : undefined',
-    put: 'undefined',
+    find: 'this.isComplete && this.parts.journal?.mayComplete === false ?',
+    put: 'this.isComplete && index < 0 ?',
   },
   {
     name: 'journal-whole-without-its-mark',

@@ -1,0 +1,64 @@
+/** Lets those groups of a node step in which something has happened, once a turn: with many groups, most requests concern few of them. */
+import type { Scheduler } from '../runtime/scheduler.js';
+import type { MemoryReclaim } from './memory-reclaim.js';
+
+/** What is seen here of a LocalGroup. */
+interface SteppingGroup {
+  /** It will step in this turn. */
+  isDue: boolean;
+  /** Whether services have come or gone. */
+  step(nowMs: number): boolean;
+  readonly handOver: { readonly isAskedFor: boolean; step(nowMs: number): boolean };
+}
+
+export interface GroupStepsParts {
+  readonly scheduler: Scheduler;
+  readonly reclaim: Pick<MemoryReclaim, 'isUnderWay' | 'step'>;
+  /** A partition has, or has lost, its service here. */
+  onRoles(): void;
+  /** A group has been let go of as planned. */
+  onHandedOver(): void;
+}
+
+export class GroupSteps {
+  stopped = false;
+  readonly parts: GroupStepsParts;
+  private due: SteppingGroup[] = [];
+
+  constructor(parts: GroupStepsParts) {
+    this.parts = parts;
+  }
+
+  later(group: SteppingGroup): void {
+    if (group.isDue) return;
+    group.isDue = true;
+    if (this.due.push(group) === 1) this.parts.scheduler.whenGathered(this.stepDue);
+  }
+
+  forget(left: SteppingGroup): void {
+    this.due = this.due.filter((group) => group !== left);
+  }
+
+  /** What that leads to here is for the next turn. */
+  now(groups: readonly SteppingGroup[]): void {
+    if (this.stopped) return;
+    const { scheduler, reclaim } = this.parts;
+    const nowMs = scheduler.nowMs();
+    let rolesChanged = false;
+    let handedOver = false;
+    for (const group of groups) {
+      if (group.step(nowMs)) rolesChanged = true;
+      if (group.handOver.isAskedFor && group.handOver.step(nowMs)) handedOver = true;
+    }
+    if (rolesChanged) this.parts.onRoles();
+    if (handedOver) this.parts.onHandedOver();
+    if (reclaim.isUnderWay) reclaim.step();
+  }
+
+  private readonly stepDue = (): void => {
+    const { due } = this;
+    this.due = [];
+    for (const group of due) group.isDue = false;
+    this.now(due);
+  };
+}
