@@ -37,9 +37,10 @@ import { Compression } from './compression/compression.js';
 import type { PackedTotals } from './compression/packed-writes.js';
 import type { ControlEvent } from './control/events.js';
 import { LeaseReader } from './control/lease-memory.js';
-import type { DataPlane, DataStats, EccMemory, EccReport, ScrubRun } from './data/data-plane.js';
+import type { DataPlane, DataStats, EccReport, ScrubRun } from './data/data-plane.js';
 import type { PendingRequest } from './data/pending-request.js';
-import { Reporter, reportOf, statsOf } from './ecc/data-report.js';
+import { Reporter, reportOf } from './ecc/data-report.js';
+import { freeBytesOf, statsOf, underCap } from './ecc/memory-stats.js';
 import { Checkpoints, type DiskParts } from './ecc/disk/checkpoints.js';
 import { EccRouter } from './ecc/ecc-router.js';
 import { Inheritance } from './ecc/inheritance.js';
@@ -284,17 +285,10 @@ export class ShardStore implements DataPlane, DataLinkHandler {
     const damaged = (this.groups?.damaged ?? []).map(({ group }) => group);
     const lostGroups = [...new Set([...this.troubles.lostGroups, ...damaged])].sort((a, b) => a - b);
     const { led: partitionsLed = 0, transfers = [], candidateBytes = 0 } = this.groups ?? {};
-    const { underCap: memory } = this;
+    const memory = underCap(this.memory, this.parts.memoryRules.maxBytes);
     const refillPauseMs = this.refillPause.leftMs(this.parts.scheduler.nowMs());
     const sums = { partitionsLed, candidateBytes, refillPauseMs, mostPlaces: this.mostPlaces };
     return { map, mapIndex, incarnation, leaseLeftMs, lostGroups, transfers, memory, ...sums };
-  }
-
-  private get underCap(): EccMemory {
-    const { maxBytes: capBytes } = this.parts.memoryRules;
-    if (capBytes === Infinity) return { capBytes: 0, freeBytes: 0, reserveBytes: 0 };
-    const { reserveBytes } = this.memory ?? { reserveBytes: 0 };
-    return { capBytes, freeBytes: this.freeBytes, reserveBytes };
   }
 
   // ------------------------------------------------------------------ data links
@@ -431,7 +425,7 @@ export class ShardStore implements DataPlane, DataLinkHandler {
       ...(newReplica === undefined ? {} : { newReplica }),
       inheritance: this.inheritance,
       checkpoints: this.checkpoints,
-      diskTrouble: () => this.diskTrouble,
+      diskTrouble: () => this.checkpoints?.refusal,
       onOldDisk: (group) => this.onOldDisk(group),
       pool,
       links: { send: (to, message) => this.links?.send(to, message) },
@@ -473,12 +467,6 @@ export class ShardStore implements DataPlane, DataLinkHandler {
       onProgress: (group) => this.guarded(() => this.groups?.onDiskProgress(group)),
       onNews: () => this.guarded(() => this.report()),
     });
-  }
-
-  private get diskTrouble(): DcacheError | undefined {
-    if (this.checkpoints?.failure === undefined || !this.checkpoints.isStuck) return undefined;
-    const what = `${this.parts.self.nodeId} cannot write to its disk (${this.checkpoints.failure}); nothing is done`;
-    return new DcacheError('DISK_FULL', `${what}: mend that, or do without it: dcache cluster persist stop`);
   }
 
   /** Its next process learns. */
@@ -544,7 +532,8 @@ export class ShardStore implements DataPlane, DataLinkHandler {
   private report(): void {
     if (this.checkpoints?.isNamed === false) return;
     const nowMs = this.parts.scheduler.nowMs();
-    const { appliedIndex: mapIndex, freeBytes, mostPlaces } = this;
+    const { appliedIndex: mapIndex, mostPlaces } = this;
+    const freeBytes = freeBytesOf(this.memory, this.parts.memoryRules.maxBytes);
     this.watchRefill(nowMs);
     const refillPaused = this.refillPause.isPaused(nowMs);
     const damaged = this.groups?.damaged ?? [];
@@ -577,10 +566,6 @@ export class ShardStore implements DataPlane, DataLinkHandler {
   private get mostPlaces(): number {
     const filled = [...(this.groups?.replicas() ?? [])].filter(({ isInSync }) => isInSync).length;
     return this.memory?.mostPlaces(filled) ?? this.mostPlacesAtFirst;
-  }
-
-  private get freeBytes(): number {
-    return Math.min(Number.MAX_SAFE_INTEGER, Math.floor(this.memory?.freeBytes ?? this.parts.memoryRules.maxBytes));
   }
 
   /** A core that throws is in no state to go on: the node ends, and refills from its peers. */

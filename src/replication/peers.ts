@@ -1,240 +1,32 @@
 /**
- * The other members of a partition as its primary sees them: how far each of them is, who learns, and what is sent to them.
+ * The other members of a partition as its primary sees them: how far each of them is, and what is sent to them.
  */
-import type { NodeId } from '../base/ids.js';
 import { LIMITS } from '../base/limits.js';
-import { type GroupMember, type JoiningMember, type PartitionName, sameMember } from '../cluster/cluster-map.js';
-import type { EntryHeader } from './entry-codec.js';
-import type { GroupPort, LogEntry, TransferKept, TransferTaken } from './messages.js';
+import type { GroupMember, PartitionName } from '../cluster/cluster-map.js';
+import type { GroupPort, LogEntry } from './messages.js';
 import type { Pressure } from './node-memory.js';
 import type { PartitionLog } from './partition-log.js';
 import type { PartitionState } from './partition-state.js';
-import type { TransferPace } from './transfer-pace.js';
-import { type LearnerProgress, TransferStream } from './transfer-stream.js';
-
-interface Learner {
-  progress: PeerProgress;
-  readonly stream: TransferStream;
-  counted: boolean;
-  /** Epoch in which it was last declared complete; 0: never. */
-  declaredEpoch: number;
-}
-
-/** Of the partition's configuration. */
-interface Joining {
-  readonly learners: readonly JoiningMember[];
-  readonly epoch: number;
-  readonly holder: NodeId;
-}
-
-/**
- * The learners of a partition as its primary sees them: the stream of each, whether commits wait for it (counted), and whether it
- * has been declared complete (docs/replication.md, I6).
- *
- * A learner is counted once it holds everything that was cut for it and lags by little; it is declared while counted, once it has
- * acknowledged the commit index in this epoch, in each epoch anew. Once declared in an epoch it is waited for
- * until the map has dropped it or a later epoch has come, whatever becomes of its stream: it may have been promoted already.
- */
-export class Learners {
-  /** Only read by others. */
-  isEmpty = true;
-  private readonly name: PartitionName;
-  private readonly state: PartitionState;
-  private readonly pace: TransferPace;
-  private readonly port: GroupPort;
-  private readonly learners = new Map<string, Learner>();
-  private epoch = 0;
-
-  constructor(name: PartitionName, state: PartitionState, pace: TransferPace, port: GroupPort) {
-    this.name = name;
-    this.state = state;
-    this.pace = pace;
-    this.port = port;
-  }
-
-  /** Who learns now, in which epoch. */
-  onJoining({ learners: joining, epoch, holder }: Joining): void {
-    const isNewEpoch = epoch !== this.epoch;
-    this.epoch = epoch;
-    for (const [nodeId, { progress, stream }] of this.learners) {
-      if (joining.some((member) => isSame(member, progress))) continue;
-      stream.break();
-      this.learners.delete(nodeId);
-    }
-    for (const member of joining) {
-      const known = this.learners.get(member.nodeId);
-      if (known === undefined) {
-        this.learners.set(member.nodeId, {
-          progress: new PeerProgress(member, member.joinIndex, 0),
-          stream: new TransferStream(
-            this.name,
-            member.joinIndex,
-            this.pace.flowTo(member.nodeId, member.nodeId === holder),
-          ),
-          counted: false,
-          declaredEpoch: 0,
-        });
-      } else if (isNewEpoch) {
-        known.progress = new PeerProgress(member, member.joinIndex, known.progress.held);
-        if (known.stream.isBroken) known.counted = false;
-      }
-    }
-    this.isEmpty = this.learners.size === 0;
-  }
-
-  /** The office ends, and all streams with it. */
-  close(): void {
-    for (const { stream } of this.learners.values()) stream.break();
-    this.learners.clear();
-    this.isEmpty = true;
-  }
-
-  /** Those whose streams live. */
-  *open(): IterableIterator<PeerProgress> {
-    for (const { progress, stream } of this.learners.values()) if (!stream.isBroken) yield progress;
-  }
-
-  /** Those that commits wait for. */
-  *counted(): IterableIterator<PeerProgress> {
-    for (const { progress, counted } of this.learners.values()) if (counted) yield progress;
-  }
-
-  /** Bytes of segments that are cut for learners and not sent. */
-  get heldBytes(): number {
-    let bytes = 0;
-    for (const { stream } of this.learners.values()) bytes += stream.heldBytes;
-    return bytes;
-  }
-
-  progressOf(peer: GroupMember, joinIndex: number): PeerProgress | undefined {
-    const learner = this.find(peer, joinIndex);
-    return learner === undefined || learner.stream.isBroken ? undefined : learner.progress;
-  }
-
-  streamOf(progress: PeerProgress): TransferStream | undefined {
-    return this.find(progress.member, progress.joinIndex)?.stream;
-  }
-
-  break(progress: PeerProgress): void {
-    const learner = this.find(progress.member, progress.joinIndex);
-    if (learner === undefined) return;
-    learner.stream.break();
-    if (learner.declaredEpoch !== this.epoch) learner.counted = false;
-  }
-
-  onDisconnected(peer: GroupMember): void {
-    const learner = this.learners.get(peer.nodeId);
-    if (learner === undefined || !sameMember(learner.progress.member, peer)) return;
-    if (learner.stream.hasBegun) this.break(learner.progress);
-    else learner.progress.reopen();
-  }
-
-  onKept(from: GroupMember, kept: TransferKept, nowMs: number): void {
-    this.find(from, kept.joinIndex)?.stream.onKept(kept, nowMs);
-  }
-
-  onTaken(from: GroupMember, taken: TransferTaken, nowMs: number): void {
-    this.find(from, taken.joinIndex)?.stream.onTaken(taken, nowMs);
-  }
-
-  /** Begins streams that have been accepted and cuts the segments that come next. @param rebuildsAhead as for TransferStream.cut */
-  cut(header: EntryHeader, rebuildsAhead: boolean, nowMs: number): void {
-    const { store, log } = this.state;
-    for (const { progress, stream } of this.learners.values()) {
-      if (stream.isBroken) continue;
-      if (!stream.hasBegun && progress.hasPromised) {
-        stream.begin(store, log, this.epoch, header);
-        progress.beginAt(log.lastIndex);
-      }
-      for (const number of stream.cut(store, log.lastIndex, rebuildsAhead, nowMs)) {
-        this.port.onSegmentNeeded(this.name.position, number);
-      }
-    }
-  }
-
-  /** Of those whose streams have begun. */
-  *progress(): IterableIterator<LearnerProgress> {
-    for (const { progress, stream } of this.learners.values()) {
-      const { nodeId, incarnation } = progress.member;
-      if (stream.hasBegun) yield { ...this.name, nodeId, incarnation, ...stream.progress };
-    }
-  }
-
-  /** No commit goes above this: what every counted learner has acknowledged in this epoch. */
-  countedIndex(): number {
-    let index = Infinity;
-    for (const { counted, progress } of this.learners.values()) {
-      if (counted) index = Math.min(index, progress.matched);
-    }
-    return index;
-  }
-
-  /** What is on the disks of all counted learners. */
-  flushedIndex(): number {
-    let index = Infinity;
-    for (const { flushed } of this.counted()) index = Math.min(index, flushed);
-    return index;
-  }
-
-  maybeCount(commitIndex: number): void {
-    for (const learner of this.learners.values()) {
-      const { progress, stream } = learner;
-      if (!stream.isComplete || !progress.hasPromised || stream.lastCutIndex > commitIndex) continue;
-      // Under load it would never catch up by itself: commits wait for the little that it lacks.
-      const lagBytes = this.state.log.bytesBetween(progress.matched, commitIndex);
-      if (lagBytes <= LIMITS.maxPartitionAppendBytes) learner.counted = true;
-      const hasAll = progress.matched >= commitIndex && progress.flushed >= this.state.log.durableIndex;
-      if (learner.counted && hasAll) learner.declaredEpoch = this.epoch;
-    }
-  }
-
-  /** Those that are declared complete in this epoch. */
-  declared(): readonly PeerProgress[] {
-    return [...this.learners.values()]
-      .filter(({ declaredEpoch }) => declaredEpoch === this.epoch)
-      .map(({ progress }) => progress);
-  }
-
-  /** Attempts that cannot succeed any more, whether or not the learner knows. */
-  brokenJoins(): readonly number[] {
-    return [...this.learners.values()].filter(({ stream }) => stream.isBroken).map(({ stream }) => stream.joinIndex);
-  }
-
-  /** Entries before this one are needed by no stream. Gives up streams that hold back more than `maxBytes` of the log. */
-  neededFrom(maxBytes: number): number {
-    let needed = Infinity;
-    for (const { progress, stream } of this.learners.values()) {
-      if (!stream.hasBegun) continue;
-      if (this.state.log.bytesBetween(progress.held, this.state.log.lastIndex) > maxBytes) this.break(progress);
-      else needed = Math.min(needed, progress.held + 1);
-    }
-    return needed;
-  }
-
-  private find(peer: GroupMember, joinIndex: number): Learner | undefined {
-    const learner = this.learners.get(peer.nodeId);
-    if (learner?.progress.joinIndex !== joinIndex) return undefined;
-    return sameMember(learner.progress.member, peer) ? learner : undefined;
-  }
-}
-
-function isSame(joining: JoiningMember, progress: PeerProgress): boolean {
-  return sameMember(joining, progress.member) && joining.joinIndex === progress.joinIndex;
-}
+import type { TransferStream } from './transfer-stream.js';
 
 /** A peer is told a new commit index after this, when there is nothing else to send. */
 const TELL_COMMIT_MS = 10;
 /** An Append without an answer is followed by another, which shows what was lost. */
 const PROBE_MS = 200;
 
+/** What is seen here of the learners. */
+interface Streams {
+  streamOf(progress: PeerProgress): TransferStream | undefined;
+}
+
 /** Sends a primary's log to its peers: what each lacks, as far as its window allows, and empty Appends where they are owed. */
 export class AppendSender {
   private readonly name: PartitionName;
   private readonly state: PartitionState;
-  private readonly learners: Learners;
+  private readonly learners: Streams;
   private readonly port: GroupPort;
 
-  constructor(name: PartitionName, state: PartitionState, learners: Learners, port: GroupPort) {
+  constructor(name: PartitionName, state: PartitionState, learners: Streams, port: GroupPort) {
     this.name = name;
     this.state = state;
     this.learners = learners;

@@ -15,6 +15,7 @@ import { set } from './commands/set.js';
 import type { Collection } from './collection.js';
 import { bucketsFor } from './hashes/hash-answers.js';
 import { type HashDraft, stepsFor } from './hashes/hash-draft.js';
+import { editHash, renameHash } from './hashes/hash-edits.js';
 import { bucketBytesFor } from './hashes/hash-store.js';
 import type { ValueWrite } from './logged-writes.js';
 import {
@@ -209,7 +210,7 @@ export class KvDecisions implements Keyspace {
     const { segments } = this;
     const version = this.parts.nextVersion(key);
     const steps = stepsFor(changedBytes, bucketBytesFor(segments.partition.table.layout, key));
-    const { result, isChanged } = segments.editHash(key, version, this.timeMs, steps, edit, of);
+    const { result, isChanged } = editHash(segments, key, version, this.timeMs, steps, edit, of);
     const now = this.find(key);
     if (isChanged && now !== undefined) this.parts.onWritten?.(version);
     return { result, version: now?.version ?? 0 };
@@ -217,7 +218,7 @@ export class KvDecisions implements Keyspace {
 
   renameHash(from: Uint8Array, to: Uint8Array): number {
     const version = this.parts.nextVersion(to);
-    if (!this.segments.renameHash(from, to, version)) return 0;
+    if (!renameHash(this.segments, from, to, version)) return 0;
     this.parts.onWritten?.(version);
     return version;
   }

@@ -15,12 +15,10 @@ import { NONE_MARKED } from './databases.js';
 import { Expirer, PartialDeletes } from './expirer.js';
 import { Evictor } from './evictor.js';
 import { HEAD_VALUE_BYTES } from './fragments.js';
-import type { Collection } from './collection.js';
-import { BucketMissing, type HashDraft } from './hashes/hash-draft.js';
-import { HashStore, type StoredHash } from './hashes/hash-store.js';
+import { HashStore } from './hashes/hash-store.js';
 import { type Location, segmentOf, STANDARD_LAYOUT } from './layout.js';
 import type { LocationCommands } from './location-commands.js';
-import { type EvictionPolicy, MemoryCap, POLICIES } from './memory-cap.js';
+import { type EvictionPolicy, MemoryCap } from './memory-cap.js';
 import { PartitionStore } from './partition-store.js';
 import { Placement } from './placement.js';
 import {
@@ -37,20 +35,15 @@ import {
 import { Reclaim, type ReliefTerms, type WantedSegment } from './reclaim.js';
 import { Room } from './room.js';
 import { SlabPool } from './slab-pool.js';
-import { type FragmentRun, StoredEntry, Values } from './values.js';
+import { type FragmentRun, Values } from './values.js';
+import { StoredEntry } from './stored-entry.js';
 import type { Condition, LookUp, SegmentStoreOptions, StoreCounters } from './store-options.js';
-import { wrongTypeError } from './requests.js';
 
 /** Cleaning does up to this many bytes of moves for a byte written: enough for victims that are 7/8 live. */
 const CLEANING_PER_BYTE = 8;
 const EXPIRY_PER_WRITE_BYTES = 128;
 /** Counted for a change beside its record, so that deletes clean as well. */
 const CHANGE_BYTES = 32;
-/** In `decisionState`, in place of a policy: `lru` that keeps large values. */
-const KEEPS_LARGE = POLICIES.length;
-/** In `decisionState`, before each list that a store has which knows collections. No number in them is as low. */
-const NEXT_LIST = -(2 ** 32);
-
 export class SegmentStore {
   readonly partition: PartitionStore;
   private readonly commands: LocationCommands;
@@ -337,78 +330,6 @@ export class SegmentStore {
   }
 
   /**
-   * Changes the hash that `key` has, or gives it one, as `edit` says; all of it is one step. Without fields it ends. `version` is for what has changed. What
-   * `edit` throws leaves the hash as it was, and it may be asked again, of an empty one, where the hash has to go to make room.
-   * @param steps as `stepsFor` tells. @param of which kind of collection it is, or is to be
-   * @throws DcacheError WRONG_TYPE, VALUE_TOO_LARGE, STORE_FULL
-   */
-  editHash<Result>(
-    key: Uint8Array,
-    version: number,
-    nowMs: number,
-    steps: number,
-    edit: (draft: HashDraft) => Result,
-    of: Collection = 'hash',
-  ): { readonly result: Result; readonly isChanged: boolean } {
-    this.advanceClock(nowMs);
-    this.checkSizes(key, 0);
-    const { hashes } = this;
-    for (;;) {
-      const before = this.hashToEdit(key, of);
-      const draft = hashes.draft(key, before, steps);
-      let result: Result;
-      try {
-        result = edit(draft);
-      } catch (error) {
-        if (!(error instanceof BucketMissing)) throw error;
-        // Lost with its segment, and the hash with it.
-        this.delete(key, nowMs);
-        continue;
-      }
-      if (!draft.isChanged) return { result, isChanged: false };
-      if (draft.fieldCount === 0) {
-        if (before !== undefined) this.delete(key, nowMs);
-        return { result, isChanged: before !== undefined };
-      }
-      const plan = hashes.makeSpace(key, before, draft, this.clock);
-      if (plan === undefined) continue;
-      hashes.write(key, before, draft, plan, version, of);
-      this.tidy(plan.bytes);
-      return { result, isChanged: true };
-    }
-  }
-
-  /**
-   * Gives `to` the collection of `from`, with its time to live, in place of what it has. Where there is none, `to` ends: as if it had been evicted afterwards.
-   * @throws DcacheError KEY_TOO_LARGE, STORE_FULL
-   */
-  renameHash(from: Uint8Array, to: Uint8Array, version: number): boolean {
-    this.checkSizes(to, 0);
-    const isThere = (): boolean => this.lookUp(from, this.clock) === 'hit' && this.entry.isHash;
-    const bytes = isThere() ? this.hashes.renamingBytes(from, to) : 0;
-    if (bytes > 0) this.room.makeSpace(Math.min(bytes, this.partition.table.layout.largestBytes));
-    if (!isThere()) {
-      this.delete(to, this.clock);
-      return false;
-    }
-    this.hashes.rename(this.entry.location, to, version, bytes);
-    this.tidy(bytes);
-    return true;
-  }
-
-  /** What is there instead and is over is removed. */
-  private hashToEdit(key: Uint8Array, of: Collection): StoredHash | undefined {
-    const found = this.lookUp(key, this.clock);
-    if (found === 'hit') {
-      const { collection } = this.entry;
-      if (collection === of) return this.hashes.found(key);
-      throw wrongTypeError(collection);
-    }
-    if (this.partition.find(this.partition.keyTag(key), key, 0, key.length) !== 0) this.delete(key, this.clock);
-    return undefined;
-  }
-
-  /**
    * Ends all keys at once, whose values have lower versions than `liveFrom`, and changes no record: the expirer clears them away, as it does with what
    * is over. Returns how many there were.
    */
@@ -505,48 +426,6 @@ export class SegmentStore {
     this.cap.setMaxBytes(maxBytes);
   }
 
-  /** Everything beside the partition that later decisions depend on, as numbers; the policy by its place in the list, or the one behind it. */
-  decisionState(): readonly number[] {
-    return [
-      this.clock,
-      this.cap.maxBytes,
-      this.cap.keepsLarge ? KEEPS_LARGE : POLICIES.indexOf(this.cap.policy),
-      this.cap.descentBytes,
-      this.placement.headOf('write'),
-      this.placement.headOf('move'),
-      this.values.expiringBytes,
-      this.values.largeValues,
-      this.values.keyCount,
-      ...this.cleaner.position,
-      ...this.expirer.position,
-      ...this.evictor.position,
-      ...this.values.marked,
-      ...(this.cap.knowsCollections
-        ? [NEXT_LIST, ...this.values.remains.position, NEXT_LIST, ...this.evictor.lasting.position]
-        : []),
-    ];
-  }
-
-  /** Takes over what `decisionState` gave. */
-  restoreDecisionState(state: readonly number[]): void {
-    const [clock = 0, maxBytes = Infinity, policy = 0, descent = 0, write = 0, move = 0] = state;
-    const [expiringBytes = 0, largeValues = 0, keyCount = 0] = state.slice(6);
-    this.clock = clock;
-    this.cap.keepsLarge = policy === KEEPS_LARGE;
-    this.cap.restore(maxBytes, this.cap.keepsLarge ? 'lru' : (POLICIES[policy] ?? 'noeviction'), descent);
-    this.placement.restore(write, move);
-    const [remains, lasting] = [state.indexOf(NEXT_LIST), state.lastIndexOf(NEXT_LIST)];
-    this.values.restore(expiringBytes, largeValues, keyCount, state.slice(21, remains < 0 ? undefined : remains));
-    this.cap.knowsCollections = remains >= 0;
-    if (remains >= 0) {
-      this.values.remains.restore(state.slice(remains + 1, lasting));
-      this.evictor.lasting.restore(state.slice(lasting + 1));
-    }
-    this.cleaner.restore(state.slice(9, 13));
-    this.expirer.restore(state.slice(13, 17));
-    this.evictor.restore(state.slice(17, 21));
-  }
-
   /** Everything that the commands of `partition` have left, and may be decided upon. */
   private adopt(state: StoreCounters | undefined): void {
     this.placement.adopt();
@@ -561,7 +440,8 @@ export class SegmentStore {
     return Values.largeBytes(key.length, valueBytes, this.partition.table.layout.largestBytes - key.length);
   }
 
-  private checkSizes(key: Uint8Array, valueBytes: number): void {
+  /** @throws DcacheError KEY_TOO_LARGE, VALUE_TOO_LARGE */
+  checkSizes(key: Uint8Array, valueBytes: number): void {
     if (key.length === 0 || key.length > this.maxKeyBytes) {
       throw new DcacheError('KEY_TOO_LARGE', `the key has ${key.length} bytes; 1 to ${this.maxKeyBytes} are allowed`);
     }
@@ -627,7 +507,8 @@ export class SegmentStore {
     this.cap.settle();
   }
 
-  private tidy(writtenBytes: number): void {
+  /** After a change that has written so much: cleaning and expiry go along with it. */
+  tidy(writtenBytes: number): void {
     if (this.leavesCleaning) return void (this.owedBytes += writtenBytes + CHANGE_BYTES);
     this.cleaner.step((writtenBytes + CHANGE_BYTES) * CLEANING_PER_BYTE);
     this.expirer.step(this.clock, EXPIRY_PER_WRITE_BYTES);

@@ -15,6 +15,7 @@ import type { SegmentStore } from './segment-store.js';
 import { imageOf, type SegmentImage } from './segment-table.js';
 import type { Segment } from './segment.js';
 import { type StoreFrame, decodeFrame, encodeHeader, encodeSegment } from './snapshot-frames.js';
+import { decisionStateOf, restoreDecisionState } from './decision-state.js';
 
 export interface StoreSnapshot {
   /** Bytes of all frames, nearly: for progress. */
@@ -49,7 +50,7 @@ export function cutSnapshot(store: SegmentStore): StoreSnapshot {
     {
       segmentCount,
       opened: store.partition.table.opened,
-      decisionState: store.decisionState(),
+      decisionState: decisionStateOf(store),
       headless: store.partition.headless.list(),
     },
     store.partition.hash,
@@ -139,7 +140,7 @@ export class SnapshotLoader {
       throw corrupt(`${this.loaded} of ${this.expected ?? 'an unknown number of'} segments came`);
     }
     this.target.partition.restoreCounters(this.opened, this.headless);
-    this.target.restoreDecisionState(this.decisionState);
+    restoreDecisionState(this.target, this.decisionState);
   }
 }
 

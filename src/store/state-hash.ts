@@ -7,6 +7,7 @@ import { avalanche, hashBytes } from './byte-hash.js';
 import { IndexCursor } from './hash-index.js';
 import type { PartitionStore } from './partition-store.js';
 import type { SegmentStore } from './segment-store.js';
+import { decisionStateOf } from './decision-state.js';
 
 const LOWEST_TAG = -(2 ** 31);
 
@@ -57,7 +58,7 @@ export function hashOfStore(store: SegmentStore): string {
     hash.addNumber(segment.soonestExpiryMs);
     hash.addBits(segment.touched);
   }
-  for (const value of store.decisionState()) hash.addNumber(value);
+  for (const value of decisionStateOf(store)) hash.addNumber(value);
   return hash.toHex();
 }
 

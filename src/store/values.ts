@@ -3,15 +3,13 @@
  * Also the count of bytes that have an expiry, which is what `ttl` eviction may take.
  */
 import { assert } from '../base/assert.js';
-import type { ByteSlab } from '../base/bytes.js';
-import { packedLength, type ValuePacker } from '../compression/value-packer.js';
+import { packedLength } from '../compression/value-packer.js';
 import { countedAnew, MARK_BYTE, type MarkedCounts, NONE_MARKED } from './databases.js';
-import { type Collection, collectionOf } from './collection.js';
 import { decodeHeadValue, encodeHeadValue } from './fragments.js';
 import { recordsUnder } from './hashes/bucket-records.js';
 import { decodeHashHead } from './hashes/hash-head.js';
 import { Remains } from './hashes/remains.js';
-import { type Location, offsetOf, segmentOf } from './layout.js';
+import { type Location, segmentOf } from './layout.js';
 import type { LocationCommands, RemoveReason } from './location-commands.js';
 import type { MemoryCap } from './memory-cap.js';
 import type { PartitionStore } from './partition-store.js';
@@ -22,16 +20,13 @@ import {
   isHead,
   largestValueBytes,
   RECORD_FRAGMENT,
-  RECORD_HASH,
   RECORD_HASH_HEAD,
   RECORD_HEAD,
   RECORD_PACKED,
-  RECORD_VALUE,
   recordBytes,
   RecordRefs,
   RecordView,
 } from './record.js';
-import type { PinnedValue } from './requests.js';
 import type { KeyNews } from './watch/key-news.js';
 
 /** A fragment is at least this long, and as its key, unless it is the last: a shorter end of a segment stays empty. */
@@ -386,125 +381,5 @@ export class Values {
       fits = largestValueBytes(RECORD_FRAGMENT, keyBytes, this.placement.roomBytes('write'), false);
     }
     return Math.min(remaining, fits);
-  }
-}
-
-/**
- * The value that a look-up found, read in place. One instance a store, reused by every look-up: nothing is allocated for a
- * hit until somebody asks for bytes.
- */
-export class StoredEntry {
-  /** Index tag of the key. */
-  tag = 0;
-  location = 0;
-  private readonly store: PartitionStore;
-  private readonly values: Values;
-  private readonly packer: ValuePacker;
-
-  constructor(store: PartitionStore, values: Values, packer: ValuePacker) {
-    this.store = store;
-    this.values = values;
-    this.packer = packer;
-  }
-
-  private get record(): RecordView {
-    return this.store.found;
-  }
-
-  get version(): number {
-    return this.record.version;
-  }
-
-  /** 0: never. */
-  get expiresAtMs(): number {
-    return this.record.expiresAtMs;
-  }
-
-  /** Whether it is marked as read since it was written or last spared, for `lru`. */
-  get isTouched(): boolean {
-    return this.store.table.get(segmentOf(this.location)).isTouched(offsetOf(this.location));
-  }
-
-  /** Its value is that of a hash or another collection: `value` gives the fields (hashes/fields.ts). */
-  get isHash(): boolean {
-    const { kind } = this.record;
-    return kind === RECORD_HASH || kind === RECORD_HASH_HEAD;
-  }
-
-  /** Which kind of collection it is; undefined: a string. */
-  get collection(): Collection | undefined {
-    return this.isHash ? collectionOf(this.record.number) : undefined;
-  }
-
-  /** Length of the value, however it is stored. */
-  get valueBytes(): number {
-    return this.values.valueBytes(this.record);
-  }
-
-  /** What its first record has of it: all there is, but for a large one. */
-  get storedBytes(): number {
-    return this.record.valueBytes;
-  }
-
-  /**
-   * The value. Of one that lies in one record as it is, a view into the store: borrowed until the next look-up or change. A larger or packed one
-   * is put together in memory of its own, which is the caller's.
-   */
-  value(): Uint8Array {
-    const { record } = this;
-    if (record.kind === RECORD_VALUE || record.kind === RECORD_HASH) return record.value();
-    if (record.kind === RECORD_PACKED) return this.packer.unpack(record.bytes, record.keyEnd, record.valueEnd);
-    const joined = new Uint8Array(this.valueBytes);
-    this.copyValue(joined, 0);
-    return joined;
-  }
-
-  /** The value in memory that is the caller's: a piece of `slab` for what is soon dropped. */
-  copyOfValue(slab?: ByteSlab): Uint8Array {
-    const value = this.value();
-    if (this.record.kind !== RECORD_VALUE && this.record.kind !== RECORD_HASH) return value;
-    if (slab === undefined) return new Uint8Array(value);
-    const copy = slab.take(value.length);
-    copy.set(value);
-    return copy;
-  }
-
-  /** Copies the value to `target`, which has room, from `at` on. */
-  copyValue(target: Uint8Array, at: number): void {
-    const { record } = this;
-    if (isHead(record.kind)) this.values.copyFragments(record, target, at);
-    else target.set(this.value(), at);
-    this.reread();
-  }
-
-  /** The value's bytes without a copy, kept in place until the caller releases them. */
-  pin(): PinnedValue {
-    if (this.record.kind === RECORD_PACKED) {
-      const value = this.value();
-      return { parts: [value], bytes: value.length, release: () => undefined };
-    }
-    const parts: Uint8Array[] = [];
-    const segments = new Set<number>();
-    const keep = (location: number): void => {
-      parts.push(this.store.found.value());
-      segments.add(segmentOf(location));
-    };
-    if (isHead(this.record.kind)) this.values.eachFragment(this.record, keep);
-    else keep(this.location);
-    const unpins = Array.from(segments, (number) => this.store.table.get(number).pin());
-    this.reread();
-    const { valueBytes: bytes } = this;
-    return {
-      parts,
-      bytes,
-      release: () => {
-        for (const unpin of unpins.splice(0)) unpin();
-      },
-    };
-  }
-
-  /** Fragments were looked up through the same view: back to the record of the key. */
-  private reread(): void {
-    this.store.readAt(this.location, this.store.found);
   }
 }

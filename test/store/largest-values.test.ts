@@ -1,5 +1,6 @@
 /** Large values are found by looking at parts of the memory. */
 import { expect, test } from 'vitest';
+import { editHash } from '../../src/store/hashes/hash-edits.js';
 import { Prng } from '../../src/base/prng.js';
 import { LargestValues } from '../../src/store/largest-values.js';
 import { bytes, patterned, smallStore } from './store-fixture.js';
@@ -26,7 +27,7 @@ test('a hash counts as a whole, and does not hide others behind its many buckets
   const store = smallStore();
   for (let i = 0; i < 1_000; i++) store.set(bytes(`key-${i}`), patterned(100, i), i, 0);
   for (let i = 0; i < 500; i++) {
-    store.editHash(bytes('hash'), i, 0, 4, (draft) =>
+    editHash(store, bytes('hash'), i, 0, 4, (draft) =>
       draft.set({ name: bytes(`field-${i}`), value: patterned(60, i) }),
     );
   }

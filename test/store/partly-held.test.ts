@@ -1,5 +1,6 @@
 /** What ends in a store that may be without the bytes of sealed segments, as at an acting primary. */
 import { beforeEach, describe, expect, test } from 'vitest';
+import { editHash } from '../../src/store/hashes/hash-edits.js';
 import { NO_STRIPE } from '../../src/store/segment.js';
 import { seedOfCluster, SipKeyHash } from '../../src/store/key-hash.js';
 import { FIRST_TAG } from '../../src/store/hash-index.js';
@@ -76,7 +77,7 @@ describe('a hash of which most buckets are elsewhere', () => {
   beforeEach(() => {
     for (let i = 0; i < 2_000; i++) {
       const field = { name: bytes(`field-${i}`), value: new Uint8Array(100) };
-      store.editHash(hash, KEYS + 2 + i, 0, 8, (draft) => draft.set(field));
+      editHash(store, hash, KEYS + 2 + i, 0, 8, (draft) => draft.set(field));
     }
     store.placement.seal('write');
     store.placement.seal('move');
@@ -108,7 +109,7 @@ describe('a hash of which most buckets are elsewhere', () => {
     expect(store.lookUp(hash, 5)).toBe('hit');
     expect(store.entry.value()).toEqual(value);
     store.delete(hash, 5);
-    store.editHash(hash, 10_001, 5, 8, (draft) => draft.set({ name: value, value }));
+    editHash(store, hash, 10_001, 5, 8, (draft) => draft.set({ name: value, value }));
     expect(store.lookUp(hash, 5)).toBe('hit');
     expect(store.hashes.found(hash).fieldCount).toBe(1);
     expectLeft(1);

@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest';
+import { editHash } from '../../src/store/hashes/hash-edits.js';
 import { bytesEqual } from '../../src/base/bytes.js';
 import { LIMITS } from '../../src/base/limits.js';
 import { Prng } from '../../src/base/prng.js';
@@ -211,7 +212,7 @@ describe('the memory cap', () => {
     const hash = bytes('hash');
     const value = patterned(100, 1);
     for (let i = 0; i < 10_000; i++) {
-      store.editHash(hash, i + 1, 0, 4, (draft) => draft.set({ name: bytes(`field ${i}`), value }));
+      editHash(store, hash, i + 1, 0, 4, (draft) => draft.set({ name: bytes(`field ${i}`), value }));
     }
     for (let i = 0; i < 20_000; i++) {
       store.set(bytes(`key ${i}`), patterned(1_000, i), 10_000 + i, 0);

@@ -4,7 +4,8 @@
  */
 import { RECORD_HASH_HEAD } from '../../store/record.js';
 import type { PendingRequest } from '../data/pending-request.js';
-import type { KeyedRequest, LedPartition } from './replica.js';
+import type { LedPartition } from './replica.js';
+import type { KeyedRequest } from './decisions.js';
 
 /** A few milliseconds. */
 const BUCKETS_A_TURN = 2_000;

@@ -17,7 +17,7 @@ import { PartitionFlush } from './partition-flush.js';
 import type { PartitionServiceParts, Serving } from './partition-parts.js';
 import { PartitionScripts } from './partition-scripts.js';
 import { PartitionUpkeep } from './partition-upkeep.js';
-import type { KeyedRequest } from './replica.js';
+import type { KeyedRequest } from './decisions.js';
 
 export class GeneralWay {
   /** What is done that no request asks for. */

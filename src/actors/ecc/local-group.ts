@@ -10,7 +10,8 @@ import type { DataMessage, GroupPort, ShardRequest } from '../../replication/mes
 import { Recovery } from '../recovery.js';
 import { PacedClock } from '../runtime/scheduler.js';
 import { NearHolds } from './near-holds.js';
-import { Decisions, type LedPartition, type Replica } from './replica.js';
+import type { LedPartition, Replica } from './replica.js';
+import { Decisions } from './decisions.js';
 import type { GroupParts } from './group-parts.js';
 import { HandOver } from './hand-over.js';
 import type { MeteredPlace } from './load-meter.js';

@@ -13,7 +13,8 @@ import type { Slices } from '../runtime/slices.js';
 import type { NearHolds } from './near-holds.js';
 import type { SegmentRebuilder } from './ports.js';
 import type { ReadConfirmation } from './read-confirmation.js';
-import type { Decisions, LedPartition } from './replica.js';
+import type { LedPartition } from './replica.js';
+import type { Decisions } from './decisions.js';
 
 export interface PartitionServiceParts {
   readonly position: number;

@@ -16,7 +16,7 @@ import {
 import { LongScripts, tooManyChanges } from '../data/long-scripts.js';
 import type { PendingRequest } from '../data/pending-request.js';
 import type { PartitionServiceParts, Serving } from './partition-parts.js';
-import type { KeyedRequest } from './replica.js';
+import type { KeyedRequest } from './decisions.js';
 
 /** What scripts have in common with other requests (general-way.ts). */
 interface Way {

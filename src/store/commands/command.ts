@@ -18,7 +18,8 @@ import type {
 import type { Collection } from '../collection.js';
 import type { HashDraft } from '../hashes/hash-draft.js';
 import type { SegmentStore } from '../segment-store.js';
-import type { FragmentRun, StoredEntry } from '../values.js';
+import type { FragmentRun } from '../values.js';
+import type { StoredEntry } from '../stored-entry.js';
 import type { Present } from './write-options.js';
 
 /** Writes that may be part of a transaction. */

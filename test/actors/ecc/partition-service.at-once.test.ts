@@ -2,7 +2,7 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { PartitionService } from '../../../src/actors/ecc/partition-service.js';
-import { Decisions } from '../../../src/actors/ecc/replica.js';
+import { Decisions } from '../../../src/actors/ecc/decisions.js';
 import { Slices } from '../../../src/actors/runtime/slices.js';
 import type { Incarnation, NodeId } from '../../../src/base/ids.js';
 import { NULL_LOGGER } from '../../../src/base/log.js';

@@ -1,7 +1,7 @@
 /** The service of one partition, with a primary whose commits the test decides, and everything around it in its hands. */
 import type { PendingRequest } from '../../../src/actors/data/pending-request.js';
 import { NearHolds, nearRules } from '../../../src/actors/ecc/near-holds.js';
-import { Decisions } from '../../../src/actors/ecc/replica.js';
+import { Decisions } from '../../../src/actors/ecc/decisions.js';
 import { PartitionService } from '../../../src/actors/ecc/partition-service.js';
 import { Slices } from '../../../src/actors/runtime/slices.js';
 import { NodeScripts } from '../../../src/adapters/redis/scripts/node-scripts.js';

@@ -113,7 +113,7 @@ export const ECC_MUTATIONS = [
   {
     name: 'declared-learner-not-waited-for',
     breaks: 'I6: commits wait for a declared learner',
-    file: 'src/replication/peers.ts',
+    file: 'src/replication/learners.ts',
     find: 'if (counted) index = Math.min(index, progress.matched);',
     put: 'void counted; void progress;',
   },

@@ -6,7 +6,7 @@
  * An image is cut of what is committed, and takes the place of the one before when all members have flushed as far: no disk is ever ahead of the
  * log on another. With a disk that fails, `always` goes on trying, and the node leaves its groups; `everysec` gives its journal up for a while.
  */
-import { reasonOf } from '../../../base/errors.js';
+import { DcacheError, reasonOf } from '../../../base/errors.js';
 import type { ClusterId } from '../../../base/ids.js';
 import type { Logger } from '../../../base/log.js';
 import { type Group, type GroupMember, placeOf } from '../../../cluster/cluster-map.js';
@@ -107,6 +107,13 @@ export class Checkpoints {
   /** Writes cannot be acknowledged. */
   get isStuck(): boolean {
     return this.failure !== undefined && this.journal?.isWaitedFor === true && this.journal.hasFailed;
+  }
+
+  /** What writes are told while it is. */
+  get refusal(): DcacheError | undefined {
+    if (!this.isStuck) return undefined;
+    const what = `${this.parts.self.nodeId} cannot write to its disk (${this.failure ?? ''}); nothing is done`;
+    return new DcacheError('DISK_FULL', `${what}: mend that, or do without it: dcache cluster persist stop`);
   }
 
   /** Groups that this node is in sync in and that a power cut would take from it, though the setting says otherwise. */

@@ -1,0 +1,43 @@
+/** Where the memory of a node is (data-plane.ts, ECC_BYTES), and how it stands under its cap. Exact: segments and shards are of one pool. */
+import type { Replica } from './replica.js';
+import type { NodeMemory } from '../../replication/node-memory.js';
+import type { DataStats, EccBytes, EccMemory } from '../data/data-plane.js';
+
+/** @param k data positions of a group */
+export function statsOf(replicas: Iterable<Replica>, k: number, memory: NodeMemory | undefined): DataStats {
+  const bytesFor = { live: 0, dead: 0, index: 0, parity: 0, tail: 0, other: 0 };
+  let keys = 0;
+  for (const replica of replicas) {
+    bytesFor.parity += replica.parity?.heldBytes ?? 0;
+    for (let position = 0; position < k; position++) {
+      const state = replica.state(position);
+      if (state === undefined) continue;
+      const primary = replica.primary(position);
+      if (primary?.serving === true) keys += primary.store.values.keyCount;
+      bytesFor.index += state.store.index.heldBytes;
+      bytesFor.tail += state.log.heldBytes;
+      for (const segment of state.store.table.all()) {
+        if (!segment.isRaw) continue;
+        if (primary === undefined) bytesFor.tail += segment.heldBytes;
+        else {
+          bytesFor.live += segment.liveBytes;
+          bytesFor.dead += segment.length - segment.liveBytes;
+        }
+      }
+    }
+  }
+  const { live, dead, index, parity, tail } = bytesFor;
+  const bytes = memory?.heldBytes ?? 0;
+  const told: EccBytes = { ...bytesFor, other: bytes - live - dead - index - parity - tail };
+  return { keys, bytes, bytesFor: told };
+}
+
+/** @param memory undefined while there are no groups */
+export function freeBytesOf(memory: NodeMemory | undefined, capBytes: number): number {
+  return Math.min(Number.MAX_SAFE_INTEGER, Math.floor(memory?.freeBytes ?? capBytes));
+}
+
+export function underCap(memory: NodeMemory | undefined, capBytes: number): EccMemory {
+  if (capBytes === Infinity) return { capBytes: 0, freeBytes: 0, reserveBytes: 0 };
+  return { capBytes, freeBytes: freeBytesOf(memory, capBytes), reserveBytes: memory?.reserveBytes ?? 0 };
+}

@@ -1,0 +1,79 @@
+/** Changes of collections in a segment store, each in one step of its log. */
+import type { Collection } from '../collection.js';
+import { BucketMissing, type HashDraft } from './hash-draft.js';
+import type { StoredHash } from './hash-store.js';
+import { wrongTypeError } from '../requests.js';
+import type { SegmentStore } from '../segment-store.js';
+
+/**
+ * Changes the hash that `key` has, or gives it one, as `edit` says; all of it is one step. Without fields it ends. `version` is for what has changed. What
+ * `edit` throws leaves the hash as it was, and it may be asked again, of an empty one, where the hash has to go to make room.
+ * @param steps as `stepsFor` tells. @param of which kind of collection it is, or is to be
+ * @throws DcacheError WRONG_TYPE, VALUE_TOO_LARGE, STORE_FULL
+ */
+export function editHash<Result>(
+  store: SegmentStore,
+  key: Uint8Array,
+  version: number,
+  nowMs: number,
+  steps: number,
+  edit: (draft: HashDraft) => Result,
+  of: Collection = 'hash',
+): { readonly result: Result; readonly isChanged: boolean } {
+  store.advanceClock(nowMs);
+  store.checkSizes(key, 0);
+  const { hashes } = store;
+  for (;;) {
+    const before = hashToEdit(store, key, of);
+    const draft = hashes.draft(key, before, steps);
+    let result: Result;
+    try {
+      result = edit(draft);
+    } catch (error) {
+      if (!(error instanceof BucketMissing)) throw error;
+      // Lost with its segment, and the hash with it.
+      store.delete(key, nowMs);
+      continue;
+    }
+    if (!draft.isChanged) return { result, isChanged: false };
+    if (draft.fieldCount === 0) {
+      if (before !== undefined) store.delete(key, nowMs);
+      return { result, isChanged: before !== undefined };
+    }
+    const plan = hashes.makeSpace(key, before, draft, store.clockMs);
+    if (plan === undefined) continue;
+    hashes.write(key, before, draft, plan, version, of);
+    store.tidy(plan.bytes);
+    return { result, isChanged: true };
+  }
+}
+
+/**
+ * Gives `to` the collection of `from`, with its time to live, in place of what it has. Where there is none, `to` ends: as if it had been evicted afterwards.
+ * @throws DcacheError KEY_TOO_LARGE, STORE_FULL
+ */
+export function renameHash(store: SegmentStore, from: Uint8Array, to: Uint8Array, version: number): boolean {
+  store.checkSizes(to, 0);
+  const isThere = (): boolean => store.lookUp(from, store.clockMs) === 'hit' && store.entry.isHash;
+  const bytes = isThere() ? store.hashes.renamingBytes(from, to) : 0;
+  if (bytes > 0) store.room.makeSpace(Math.min(bytes, store.partition.table.layout.largestBytes));
+  if (!isThere()) {
+    store.delete(to, store.clockMs);
+    return false;
+  }
+  store.hashes.rename(store.entry.location, to, version, bytes);
+  store.tidy(bytes);
+  return true;
+}
+
+/** What is there instead and is over is removed. */
+function hashToEdit(store: SegmentStore, key: Uint8Array, of: Collection): StoredHash | undefined {
+  const found = store.lookUp(key, store.clockMs);
+  if (found === 'hit') {
+    const { collection } = store.entry;
+    if (collection === of) return store.hashes.found(key);
+    throw wrongTypeError(collection);
+  }
+  if (store.partition.find(store.partition.keyTag(key), key, 0, key.length) !== 0) store.delete(key, store.clockMs);
+  return undefined;
+}
