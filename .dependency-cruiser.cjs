@@ -1,8 +1,11 @@
 /**
  * The direction of imports (docs/architecture.md):
- * base <- pure rooms <- actors and service <- adapters <- node <- cli; client and bench stand beside node.
+ * base <- pure rooms <- inner rooms <- outer rooms <- node <- cli; client and bench stand beside node.
  */
 const pure = 'raft|erasure|compression|order|store|cluster|replication|recovery';
+/** They reach the world through ports only, so that the simulator runs them. */
+const inner = `base|${pure}|actors|service|reports`;
+const outer = 'redis|grpc|http|links|lua|security|disk|threads|metrics|system';
 
 /** Everything that a room may import from src/, itself included. Pure rooms name their pure neighbours one by one. */
 const mayImport = {
@@ -15,14 +18,24 @@ const mayImport = {
   cluster: 'base|cluster|raft',
   replication: 'base|replication|store|erasure|cluster|compression',
   recovery: 'base|recovery|cluster|store|erasure',
-  actors: `base|${pure}|actors|service`,
-  service: `base|${pure}|actors|service`,
-  adapters: `base|${pure}|actors|service|adapters`,
-  client: 'base|cluster|compression|store|service|adapters|client',
-  bench: 'base|cluster|compression|service|adapters|client|bench',
-  node: `base|${pure}|actors|service|adapters|node`,
-  page: 'base|service|bench|page',
-  cli: `base|${pure}|actors|service|adapters|node|client|bench|cli`,
+  actors: inner,
+  service: inner,
+  reports: inner,
+  lua: 'base|lua',
+  system: `${inner}|system`,
+  metrics: `${inner}|metrics`,
+  threads: `${inner}|threads`,
+  disk: `${inner}|disk`,
+  security: `${inner}|security`,
+  links: `${inner}|links|grpc|redis|security|system`,
+  grpc: `${inner}|grpc|links|security|system`,
+  http: `${inner}|http|links|security`,
+  redis: `${inner}|redis|lua|links|security`,
+  client: 'base|cluster|compression|store|service|grpc|links|security|system|client',
+  bench: 'base|cluster|compression|reports|grpc|http|security|system|client|bench',
+  node: `${inner}|${outer}|node`,
+  page: 'base|reports|bench|page',
+  cli: `${inner}|${outer}|node|client|bench|cli`,
 };
 
 module.exports = {
@@ -39,7 +52,7 @@ module.exports = {
           '^src/cli/commands/',
           '^src/page/(cluster|report)\\.ts$',
           '^src/index\\.ts$',
-          '^src/adapters/grpc/generated/',
+          '^src/grpc/generated/',
           '\\.d\\.ts$',
         ],
       },
@@ -61,9 +74,9 @@ module.exports = {
     {
       name: 'generated-code-stays-in-grpc',
       severity: 'error',
-      comment: 'Only adapters/grpc touches generated types.',
-      from: { path: '^src/', pathNot: '^src/adapters/grpc/' },
-      to: { path: '^src/adapters/grpc/generated/' },
+      comment: 'Only grpc/ touches generated types.',
+      from: { path: '^src/', pathNot: '^src/grpc/' },
+      to: { path: '^src/grpc/generated/' },
     },
     { name: 'not-to-unresolvable', severity: 'error', from: {}, to: { couldNotResolve: true } },
     { name: 'src-does-not-import-test', severity: 'error', from: { path: '^src/' }, to: { path: '^test/' } },

@@ -18,7 +18,7 @@ const pureRooms = ['raft', 'erasure', 'compression', 'order', 'store', 'cluster'
 
 export default tseslint.config(
   // Programs in test/types have mistakes on purpose, and a compiler of their own.
-  { ignores: ['dist/', 'bundle/', 'node_modules/', 'coverage/', 'src/adapters/grpc/generated/', 'test/types/'] },
+  { ignores: ['dist/', 'bundle/', 'node_modules/', 'coverage/', 'src/grpc/generated/', 'test/types/'] },
   eslint.configs.recommended,
   {
     files: ['**/*.ts'],

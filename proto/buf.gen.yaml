@@ -2,10 +2,10 @@
 version: v2
 plugins:
   - local: protoc-gen-ts_proto
-    out: src/adapters/grpc/generated
+    out: src/grpc/generated
     strategy: all
     opt:
-      # Not "grpc-js": its serializers copy every encoded message once more (adapters/grpc/service-definition.ts).
+      # Not "grpc-js": its serializers copy every encoded message once more (grpc/service-definition.ts).
       - outputServices=generic-definitions
       - esModuleInterop=true
       - importSuffix=.js

@@ -6,7 +6,7 @@ import { LongestFirst } from './support/longest-first.js';
 const LONG = [
   'test/process/!(ecc-serving|failover).test.ts',
   'test/{kv-conformance,nemesis}/{ecc,raft,redis,redis-long}.test.ts',
-  'test/redis/{cluster-clients,failover,load}.test.ts',
+  'test/redis-clients/{cluster-clients,failover,load}.test.ts',
   'test/request-path/request-path.test.ts',
   'test/simulator/{many-seeds,minimize/minimize}.test.ts',
   'test/docs/code-blocks.test.ts',

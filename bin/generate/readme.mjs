@@ -1,7 +1,7 @@
 /**
  * The parts of README.md and docs/ that are made from the code: commands and configuration (from the manifest), errors, exit-codes (both from
  * src/base/errors.ts), metrics (src/base/metrics.ts), redis-commands and redis-absent (command-table.ts and absent-commands.ts in
- * src/adapters/redis/). Each stands between <!-- name --> and <!-- namestop -->; a part
+ * src/redis/). Each stands between <!-- name --> and <!-- namestop -->; a part
  * whose markers are not there is left out.
  */
 import { existsSync, readFileSync } from 'node:fs';

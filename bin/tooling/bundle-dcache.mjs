@@ -16,9 +16,20 @@ const entries = () => [
   ...filesUnder('dist/cli/commands', (path) => path.endsWith('.js')),
   ...filesUnder('dist/cli/hooks', (path) => path.endsWith('.js')),
   'dist/node/control-thread.js',
-  'dist/adapters/codec-pool/worker.js',
-  'dist/adapters/dictionary-trainer/worker.js',
+  'dist/threads/codec-pool/worker.js',
+  'dist/threads/dictionary-trainer/worker.js',
 ];
+
+/** Nodes of releases 0.1.0 and 0.2.0 start their threads from below this folder when they need them: also after their package has been replaced by this one. */
+const EARLIER_THREADS = 'adapters';
+
+function keepEarlierThreads() {
+  for (const name of ['codec-pool', 'dictionary-trainer']) {
+    const folder = join(ROOT, FOLDER, EARLIER_THREADS, name);
+    mkdirSync(folder, { recursive: true });
+    writeFileSync(join(folder, 'worker.js'), `export { default } from '../../threads/${name}/worker.js';\n`);
+  }
+}
 
 /**
  * Packages with native code or worker files of their own, what oclif would take if a project had it, the client of Redis, which few commands
@@ -105,6 +116,7 @@ export async function bundleDcache() {
       mkdirSync(dirname(path), { recursive: true });
       writeFileSync(path, path.endsWith('.js') ? withConstants(text) : text);
     }
+    keepEarlierThreads();
   } catch (error) {
     if (error instanceof Error && 'errors' in error) throw new ToolError('dist/ cannot be bundled.');
     throw error;

@@ -1,7 +1,7 @@
 /**
  * The RPC server: what clients ask, whichever protocol they speak, is checked, timed and counted here, and carried out by the shard store. Its doors
- * (adapters/grpc, adapters/redis, adapters/forwarding) only translate. Nothing of one request is kept between two calls; what a connection needs
- * beside that is in service/ordered-requests.ts.
+ * (grpc, redis, links/forwarding) only translate. Nothing of one request is kept between two calls; what a connection needs
+ * beside that is in redis/ordered-requests.ts.
  *
  * Is told: KvRequests, a new topology. Tells: whoever has asked the KvAnswer; the shard store, as KvPlane, what is to be carried out.
  */
@@ -16,8 +16,8 @@ import {
 } from '../cluster/cluster-version.js';
 import { slotOf } from '../cluster/slots.js';
 import { Access, usersUnknown, type Visitor } from '../service/access.js';
-import { Activity } from '../service/activity/activity.js';
-import { RequestCounts } from '../service/activity/request-counts.js';
+import { Activity } from '../reports/activity/activity.js';
+import { RequestCounts } from '../reports/activity/request-counts.js';
 import { answerTo, type Ask, type KvAnswer } from '../service/ask.js';
 import { byOldRequests } from '../service/by-old-requests.js';
 import { type NumberedPage, numberedScan, numberedScanOf } from '../service/numbered-scan.js';

@@ -1,6 +1,6 @@
 /**
  * The shard store of a node in ecc mode, in the main thread: keeps the groups that this node has a part in, and carries requests out or forwards
- * them. In raft mode, where every node has all keys, data/data-side.ts has its place.
+ * them. In raft mode, where every node has all keys, raft-mode/data-side.ts has its place.
  *
  * Is told: requests and ControlEvents (DataPlane), messages of other nodes (DataLinkHandler). Tells: ShardStoreEvents, and other nodes
  * DataMessages.
@@ -48,7 +48,7 @@ import { Leave } from './ecc/leave.js';
 import { LoadMeter } from './ecc/load-meter.js';
 import { LocalGroups } from './ecc/local-groups.js';
 import { MapLog } from './ecc/map-log.js';
-import { type Holdable, nearRules } from './ecc/near-holds.js';
+import { type Holdable, nearRules } from './ecc/partition/near-holds.js';
 import type { DataLinkHandler, DataLinks, ShardStoreParts } from './ecc/ports.js';
 import { Ticks } from './ecc/ticks.js';
 import { Troubles } from './ecc/troubles.js';

@@ -1,5 +1,5 @@
 /**
- * Logging as cores and actors see it: fields and a sentence. adapters/logger.ts writes it out; tests record it.
+ * Logging as cores and actors see it: fields and a sentence. system/logger.ts writes it out; tests record it.
  * Fields are scalars by type, so that nobody hands over a request, and with it a stored value, by accident.
  */
 

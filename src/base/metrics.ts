@@ -1,6 +1,6 @@
 /**
  * What a node measures: one table of metrics, and the interface by which actors count without knowing who shows it.
- * adapters/metrics keeps the numbers and writes them in the Prometheus format.
+ * metrics keeps the numbers and writes them in the Prometheus format.
  */
 
 export interface MetricRow {

@@ -1,5 +1,5 @@
 /** One question to a cluster: asks the endpoints in order until one answers. */
-import type { Dialer } from '../adapters/security/dialer.js';
+import type { Dialer } from '../security/dialer.js';
 import { DcacheError, UnsafeAddress, type ErrorCode } from '../base/errors.js';
 import { portHint } from './port-hint.js';
 import { parseDuration, splitEndpoints, type Connection } from './base-command.js';

@@ -14,7 +14,7 @@ import {
 } from '@peculiar/x509';
 import { createPrivateKey, KeyObject, randomBytes, webcrypto } from 'node:crypto';
 import { isIP } from 'node:net';
-import { NODE_UNIT } from '../adapters/security/node-security.js';
+import { NODE_UNIT } from '../security/node-security.js';
 
 /** In PEM form. */
 export interface CertificateAndKey {

@@ -1,8 +1,8 @@
 /** What a command shows of whoever types it, and asks of the nodes. */
 import { Flags } from '@oclif/core';
 import { readFileSync } from 'node:fs';
-import { clientDialer, type ClientCredentials } from '../adapters/security/client-dialer.js';
-import type { Dialer } from '../adapters/security/dialer.js';
+import { clientDialer, type ClientCredentials } from '../security/client-dialer.js';
+import type { Dialer } from '../security/dialer.js';
 import { DcacheError, reasonOf } from '../base/errors.js';
 
 /** Their variables are those of a node: on its machine, commands have what it has. */

@@ -2,7 +2,7 @@
 import { ECC_BYTES } from '../actors/data/data-plane.js';
 import { presentBytes, presentTime } from '../base/amounts.js';
 import type { MapReport } from '../cluster/map-report.js';
-import type { NodeReport } from '../service/cluster-report.js';
+import type { NodeReport } from '../reports/cluster-report.js';
 import { fittingTable, type Cell } from './tables.js';
 
 const COLUMNS = ['node', 'pid', 'client', 'role', 'lease', 'in sync', 'keys', ...ECC_BYTES, 'bytes', 'uptime'];

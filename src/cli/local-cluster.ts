@@ -1,12 +1,12 @@
 /** A whole cluster of the default layout on this machine: one child process a node, stopped together. */
 import { readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
-import { fetchClusterReport } from '../adapters/grpc/cluster-client.js';
-import type { ClusterReport } from '../service/cluster-report.js';
+import { fetchClusterReport } from '../grpc/cluster-client.js';
+import type { ClusterReport } from '../reports/cluster-report.js';
 import { parseAddress } from '../base/address.js';
 import { quoted } from '../base/shell-words.js';
-import { READS_VALUES } from '../service/status/sentences.js';
-import { typedBy } from '../service/status/typed-commands.js';
+import { READS_VALUES } from '../reports/status/sentences.js';
+import { typedBy } from '../reports/status/typed-commands.js';
 import { dialerOfEnvironment } from './credentials.js';
 import { DcacheError } from '../base/errors.js';
 import type { Mode } from '../base/ids.js';
@@ -18,7 +18,7 @@ import { programName } from './program.js';
 import { startCommand } from './start-command.js';
 import { statusTable } from './status-table.js';
 import { SupervisedNode } from './supervised-node.js';
-import { STOP_SIGNALS } from '../adapters/terminal.js';
+import { STOP_SIGNALS } from '../system/terminal.js';
 
 const START_TIMEOUT_MS = 20_000;
 const POLL_MS = 150;

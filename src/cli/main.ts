@@ -5,7 +5,7 @@ import { reportFailure } from './failure.js';
 import { outputWritten, watchOutput } from './output.js';
 import { noSuchCommand } from './meant-command.js';
 import { asOclifTakesIt } from './typed-arguments.js';
-import { watchTerminal } from '../adapters/terminal.js';
+import { watchTerminal } from '../system/terminal.js';
 
 // Where NODE_ENV is "test" or "development", oclif would look for sources to compile, and load the whole compiler for it where there is one.
 settings.enableAutoTranspile = false;

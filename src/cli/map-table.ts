@@ -1,5 +1,5 @@
 /** The cluster map for people: a row a group, a column a position. */
-import type { ClusterReport } from '../service/cluster-report.js';
+import type { ClusterReport } from '../reports/cluster-report.js';
 import type { PositionReport } from '../cluster/map-report.js';
 import { plainTable } from './tables.js';
 

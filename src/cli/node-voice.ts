@@ -2,7 +2,7 @@
  * How a node speaks to whoever has started it: in sentences, or, where its log was asked for as JSON, in lines of that log, so that a program
  * which reads them meets nothing else.
  */
-import { openLogger } from '../adapters/logger.js';
+import { openLogger } from '../system/logger.js';
 import type { DcacheError } from '../base/errors.js';
 import type { NodeOptions } from '../node/node-options.js';
 

@@ -1,8 +1,8 @@
 /** A cluster at a glance for terminals: what the page of a node shows, as far as there is room. */
 import { presentBytes, presentTime } from '../base/amounts.js';
 import { legible } from '../base/legible.js';
-import type { NodeOverview, Overview } from '../service/status/overview.js';
-import type { Word } from '../service/status/words.js';
+import type { NodeOverview, Overview } from '../reports/status/overview.js';
+import type { Word } from '../reports/status/words.js';
 import { fittingTable, type Cell } from './tables.js';
 
 /** Of WORDS, which says what they mean. */

@@ -1,7 +1,7 @@
 /** Commands that people are told to type reach the cluster that this one has reached: they get the flags that it was given. */
 import { resolve } from 'node:path';
 import { quoted } from '../base/shell-words.js';
-import { typedBy } from '../service/status/typed-commands.js';
+import { typedBy } from '../reports/status/typed-commands.js';
 import { credentialFlags } from './credentials.js';
 import { programName } from './program.js';
 

@@ -3,8 +3,8 @@
  * others is worth nothing, and one that was removed knows how things were. Asks one node after the other until one answers that belongs to the cluster and knows a leader, and begins
  * with that one the next time.
  */
-import { fetchClusterReport } from '../adapters/grpc/cluster-client.js';
-import type { ClusterReport, NodeReport } from '../service/cluster-report.js';
+import { fetchClusterReport } from '../grpc/cluster-client.js';
+import type { ClusterReport, NodeReport } from '../reports/cluster-report.js';
 import { DcacheError, UnsafeAddress } from '../base/errors.js';
 import { nobodyAnswers } from './ask-cluster.js';
 import { parseDuration, splitEndpoints, type Connection } from './base-command.js';

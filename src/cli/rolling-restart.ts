@@ -3,13 +3,13 @@
  * as well (`cluster restart`). A node that `cluster start` runs restarts by itself when it is asked; of any other one it says what is
  * to be done now, and waits until it has been.
  */
-import { restartNode } from '../adapters/grpc/cluster-client.js';
-import type { Dialer } from '../adapters/security/dialer.js';
+import { restartNode } from '../grpc/cluster-client.js';
+import type { Dialer } from '../security/dialer.js';
 import { asDcacheError, DcacheError } from '../base/errors.js';
 import { isBack, wayBack } from '../cluster/redundancy.js';
-import type { ClusterReport, NodeReport } from '../service/cluster-report.js';
-import { serviceStateOf } from '../service/status/cluster-state.js';
-import { summary } from '../service/status/sentences.js';
+import type { ClusterReport, NodeReport } from '../reports/cluster-report.js';
+import { serviceStateOf } from '../reports/status/cluster-state.js';
+import { summary } from '../reports/status/sentences.js';
 import { startCommand } from './start-command.js';
 
 const POLL_MS = 100;

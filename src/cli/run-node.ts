@@ -11,7 +11,7 @@ import type { NodeOptions } from '../node/node-options.js';
 import { startNode } from '../node/start-node.js';
 import { programName } from './program.js';
 import { isOrphan } from './supervised-node.js';
-import { STOP_SIGNALS } from '../adapters/terminal.js';
+import { STOP_SIGNALS } from '../system/terminal.js';
 
 /**
  * How much of the heap's size may be new, in percent, before V8 marks all of it. Buffers outside of the heap count as well, and those that

@@ -3,8 +3,8 @@ import { existsSync, readFileSync, readlinkSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
 import { isMode } from '../base/ids.js';
 import { defaultDataFolder, place, placeOf } from '../cluster/default-layout.js';
-import type { ClusterReport, NodeReport } from '../service/cluster-report.js';
-import * as anywhere from '../service/status/start-command.js';
+import type { ClusterReport, NodeReport } from '../reports/cluster-report.js';
+import * as anywhere from '../reports/status/start-command.js';
 import { quoted } from '../base/shell-words.js';
 import { programName } from './program.js';
 

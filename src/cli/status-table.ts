@@ -1,5 +1,5 @@
 /** The state of a cluster for people: a table of nodes and one sentence. */
-import type { ClusterReport, NodeReport } from '../service/cluster-report.js';
+import type { ClusterReport, NodeReport } from '../reports/cluster-report.js';
 import { presentBytes, presentTime } from '../base/amounts.js';
 import {
   obstacles,
@@ -12,7 +12,7 @@ import {
   undoneSentence,
   versionSentence,
   waitingPlaces,
-} from '../service/status/sentences.js';
+} from '../reports/status/sentences.js';
 import { eccTable } from './ecc-table.js';
 import { fittingTable, type Cell } from './tables.js';
 

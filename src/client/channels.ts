@@ -2,11 +2,11 @@
  * Publish and subscribe for programs: one link to any node, since all nodes are one. When it breaks, another node is asked, and listeners are told that they
  * may have missed something.
  */
-import type { Message, Subject } from '../adapters/pubsub/channels.js';
-import { PeerLink } from '../adapters/pubsub/peer-link.js';
-import type { Answer, Question } from '../adapters/pubsub/questions.js';
-import { nowMs, queueMicrotask, setTimeout } from '../adapters/real-timers.js';
-import type { Dialer } from '../adapters/security/dialer.js';
+import type { Message, Subject } from '../links/pubsub/channels.js';
+import { PeerLink } from '../links/pubsub/peer-link.js';
+import type { Answer, Question } from '../links/pubsub/questions.js';
+import { nowMs, queueMicrotask, setTimeout } from '../system/real-timers.js';
+import type { Dialer } from '../security/dialer.js';
 import { DcacheError } from '../base/errors.js';
 import { encodeKey, type Key } from './options.js';
 

@@ -7,7 +7,7 @@
  * - definitely not done: it rejects, `outcome` is 'not-done';
  * - unknown: it rejects, `outcome` is 'unknown'. A write may be done, or be done a moment later. Read the key to find out.
  */
-import { queueMicrotask } from '../adapters/real-timers.js';
+import { queueMicrotask } from '../system/real-timers.js';
 import { EMPTY_BYTES } from '../base/bytes.js';
 import { asDcacheError, DcacheError } from '../base/errors.js';
 import { ALWAYS } from '../store/requests.js';

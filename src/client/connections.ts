@@ -9,9 +9,9 @@
  * others may not have noticed yet. Each further failure doubles that, since an address may be of use among the nodes only. Requests
  * never wait for a node to which another one points: they change over when it is connected.
  */
-import { FirstCluster } from '../adapters/grpc/cluster-bond.js';
-import { nowMs, setTimeout } from '../adapters/real-timers.js';
-import type { Dialer } from '../adapters/security/dialer.js';
+import { FirstCluster } from '../grpc/cluster-bond.js';
+import { nowMs, setTimeout } from '../system/real-timers.js';
+import type { Dialer } from '../security/dialer.js';
 import { parseAddress } from '../base/address.js';
 import { partitionOfSlot, slotOf } from '../cluster/slots.js';
 import type { Topology } from '../service/topology.js';

@@ -9,9 +9,9 @@
  * what there was before. It is returned to those who asked before the write, and not stored. The cluster knows of the writes of all clients
  * (store/kv-decisions.ts); those of this one also part the callers before from those after.
  */
-import { onAbort } from '../adapters/abort-listeners.js';
-import { abortError } from '../adapters/grpc/session-outcomes.js';
-import { clearTimeout, setTimeout } from '../adapters/real-timers.js';
+import { onAbort } from '../system/abort-listeners.js';
+import { abortError } from '../grpc/session-outcomes.js';
+import { clearTimeout, setTimeout } from '../system/real-timers.js';
 import { toLatin1 } from '../base/bytes.js';
 import { asDcacheError, DcacheError, type ErrorCode } from '../base/errors.js';
 import { isWrite, type KvRequest, type Lifetime } from '../store/requests.js';

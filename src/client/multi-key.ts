@@ -1,5 +1,5 @@
 /** Requests over many keys: one request a key, atomic for each key and not across keys. */
-import { nowMs } from '../adapters/real-timers.js';
+import { nowMs } from '../system/real-timers.js';
 import { asDcacheError, DcacheError } from '../base/errors.js';
 import type { CallOptions } from './options.js';
 

@@ -3,14 +3,14 @@
  *
  * Requests that touch the same key keep their order: as long as one of them is under way, the others go the same way, or wait for it.
  */
-import type { AskingLink, LinkEnd } from '../adapters/forwarding/asking-link.js';
-import { dialClientLink } from '../adapters/forwarding/client-link.js';
-import { isSmall } from '../adapters/forwarding/kv-frames.js';
-import type { ClusterBond } from '../adapters/grpc/cluster-bond.js';
-import { SessionClient } from '../adapters/grpc/session-client.js';
-import { timeoutError } from '../adapters/grpc/session-outcomes.js';
-import { nowMs, queueMicrotask, setTimeout } from '../adapters/real-timers.js';
-import type { Dialer } from '../adapters/security/dialer.js';
+import type { AskingLink, LinkEnd } from '../links/forwarding/asking-link.js';
+import { dialClientLink } from '../links/forwarding/client-link.js';
+import { isSmall } from '../links/forwarding/kv-frames.js';
+import type { ClusterBond } from '../grpc/cluster-bond.js';
+import { SessionClient } from '../grpc/session-client.js';
+import { timeoutError } from '../grpc/session-outcomes.js';
+import { nowMs, queueMicrotask, setTimeout } from '../system/real-timers.js';
+import type { Dialer } from '../security/dialer.js';
 import type { DcacheError } from '../base/errors.js';
 import type { Topology } from '../service/topology.js';
 import { type Caller, isWrite, type KvReply, type KvRequest, requestBytes } from '../store/requests.js';

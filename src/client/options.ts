@@ -1,6 +1,6 @@
 /** What callers of the client library can ask for, and the checks that turn it into requests. */
-import { clientDialer, type TlsOptions } from '../adapters/security/client-dialer.js';
-import type { Dialer } from '../adapters/security/dialer.js';
+import { clientDialer, type TlsOptions } from '../security/client-dialer.js';
+import type { Dialer } from '../security/dialer.js';
 import { parseAddress } from '../base/address.js';
 import { DcacheError } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';

@@ -4,10 +4,10 @@
  * A request that is definitely not done is sent again, to another node where that can help. After "unknown" only reads are
  * sent again: a write could reappear after somebody else's later write.
  */
-import { onAbort } from '../adapters/abort-listeners.js';
-import { SilentAddress } from '../adapters/grpc/channel.js';
-import { abortError } from '../adapters/grpc/session-outcomes.js';
-import { clearTimeout, nowMs, setTimeout } from '../adapters/real-timers.js';
+import { onAbort } from '../system/abort-listeners.js';
+import { SilentAddress } from '../grpc/channel.js';
+import { abortError } from '../grpc/session-outcomes.js';
+import { clearTimeout, nowMs, setTimeout } from '../system/real-timers.js';
 import { toLatin1 } from '../base/bytes.js';
 import { asDcacheError, DcacheError, UnsafeAddress } from '../base/errors.js';
 import { checkRequest } from '../store/commands/commands.js';

@@ -43,7 +43,7 @@ export interface ClusterVersion {
 export const FIRST_CLUSTER_VERSION = 1;
 /** From here on every node reckons with as many places as it has, and says how many it has room for. */
 export const PLACES_CLUSTER_VERSION = 2;
-/** Nodes that know it take control links (adapters/grpc/control-link.ts), whatever version the cluster has. */
+/** Nodes that know it take control links (grpc/control-link.ts), whatever version the cluster has. */
 export const CONTROL_LINKS_CLUSTER_VERSION = 5;
 /** From here on keys may hold hashes. */
 export const HASHES_CLUSTER_VERSION = 3;
@@ -51,7 +51,7 @@ export const HASHES_CLUSTER_VERSION = 3;
 export const FLUSH_CLUSTER_VERSION = 4;
 /** From here on keys may hold collections that are no hashes (store/collection.ts), and all of them have any size (store/hashes/). */
 export const COLLECTIONS_CLUSTER_VERSION = 5;
-/** From here on replicas of raft mode may be told to keep large values that are in use (store/memory-cap.ts). */
+/** From here on replicas of raft mode may be told to keep large values that are in use (store/reclaim/memory-cap.ts). */
 export const KEEPS_LARGE_CLUSTER_VERSION = 4;
 /** From here on keys may have the mark of a database (store/databases.ts). */
 export const DATABASES_CLUSTER_VERSION = 5;

@@ -1,11 +1,11 @@
 /** Takes down every few seconds what the node has done, and keeps a day of it. */
 import type { DataPlane } from '../actors/data/data-plane.js';
-import type { MetricsRecorder } from '../adapters/metrics/recorder.js';
-import type { Activity } from '../service/activity/activity.js';
-import { ClusterEvents } from '../service/activity/cluster-events.js';
-import { type Connected, countClients } from '../service/activity/connected-clients.js';
-import { type ActivitySample, keptSamples, type NodeActivity } from '../service/activity/node-activity.js';
-import { BUSY_SPANS, SPAN_MS } from '../service/status/overview.js';
+import type { MetricsRecorder } from '../metrics/recorder.js';
+import type { Activity } from '../reports/activity/activity.js';
+import { ClusterEvents } from '../reports/activity/cluster-events.js';
+import { type Connected, countClients } from '../reports/activity/connected-clients.js';
+import { type ActivitySample, keptSamples, type NodeActivity } from '../reports/activity/node-activity.js';
+import { BUSY_SPANS, SPAN_MS } from '../reports/status/overview.js';
 import { LargestValues } from '../store/largest-values.js';
 
 const MOST_BUSY_KEYS = 32;

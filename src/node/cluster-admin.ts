@@ -15,9 +15,9 @@ import {
   setPersist,
   stopCluster,
   setUser,
-} from '../adapters/grpc/cluster-client.js';
-import { protectsNodes } from '../adapters/security/node-security.js';
-import { hashPassword } from '../adapters/security/passwords.js';
+} from '../grpc/cluster-client.js';
+import { protectsNodes } from '../security/node-security.js';
+import { hashPassword } from '../security/passwords.js';
 import { DcacheError } from '../base/errors.js';
 import { CHANNELS_CLUSTER_VERSION, releaseOf, RESUME_CLUSTER_VERSION } from '../cluster/cluster-version.js';
 import type { GroupEpoch } from '../cluster/heartbeat.js';
@@ -26,8 +26,8 @@ import type { MapReport } from '../cluster/map-report.js';
 import { isPersist, PERSIST_CHOICE } from '../cluster/members.js';
 import { requireUsers, type UserChange } from '../cluster/users.js';
 import { reportUser, type ClusterAdmin, type UserReport, type UserSetting } from '../service/cluster-admin.js';
-import type { NodeActivity } from '../service/activity/node-activity.js';
-import type { ClusterReport, NodeReport } from '../service/cluster-report.js';
+import type { NodeActivity } from '../reports/activity/node-activity.js';
+import type { ClusterReport, NodeReport } from '../reports/cluster-report.js';
 import { mapOf } from '../service/topology.js';
 import { Reports, type ReportParts } from './reports.js';
 

@@ -6,10 +6,10 @@ import type { CompressionOptions } from '../actors/compression/compression.js';
 import type { CompressionRules } from '../actors/compression/packed-writes.js';
 import type { ControlTimings } from '../actors/control/control-options.js';
 import type { SnapshotPolicy } from '../actors/control/snapshot-keeper.js';
-import { tryDictionaryElsewhere } from '../adapters/dictionary-trainer/dictionary-trainer.js';
-import { LOG_FORMATS, type LogFormat } from '../adapters/logger.js';
-import type { CertificateFiles } from '../adapters/security/certificates.js';
-import type { NodeProof, SecurityOptions } from '../adapters/security/node-security.js';
+import { tryDictionaryElsewhere } from '../threads/dictionary-trainer/dictionary-trainer.js';
+import { LOG_FORMATS, type LogFormat } from '../system/logger.js';
+import type { CertificateFiles } from '../security/certificates.js';
+import type { NodeProof, SecurityOptions } from '../security/node-security.js';
 import { isLoopback, parseAddress } from '../base/address.js';
 import { DcacheError } from '../base/errors.js';
 import { isMode, isNodeId, type Mode, MODES, type NodeId } from '../base/ids.js';
@@ -23,7 +23,7 @@ import {
   place,
 } from '../cluster/default-layout.js';
 import type { Founder } from '../cluster/speaker.js';
-import { isEvictionPolicy, type MemoryRules, POLICIES } from '../store/memory-cap.js';
+import { isEvictionPolicy, type MemoryRules, POLICIES } from '../store/reclaim/memory-cap.js';
 import { resolveDataDir } from './data-dir.js';
 import { type EccConfig, refuseEccOptions, resolveEcc } from './ecc-config.js';
 import type { NodeOptions } from './node-options.js';

@@ -6,7 +6,7 @@ import { isLossPolicy, LOSS_POLICIES, type LossPolicy } from '../cluster/losses.
 import { isPersist, type Persist, PERSIST_CHOICE } from '../cluster/members.js';
 import { leastCapBytes, partitionsHeld } from '../replication/memory-reserve.js';
 import { STANDARD_LAYOUT } from '../store/layout.js';
-import type { MemoryRules } from '../store/memory-cap.js';
+import type { MemoryRules } from '../store/reclaim/memory-cap.js';
 import type { NodeOptions } from './node-options.js';
 import { address, durationOrOff, invalid, parseBytes, whole } from './option-checks.js';
 import { SETTING_NAMES, settingOf, SETTINGS, type SettingName } from './settings.js';

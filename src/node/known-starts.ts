@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { errorFields, type Logger } from '../base/log.js';
 import type { Member } from '../cluster/members.js';
 import type { ClusterView } from '../cluster/view.js';
-import type { NodeReport } from '../service/cluster-report.js';
+import type { NodeReport } from '../reports/cluster-report.js';
 
 const FILE = 'start-commands.json';
 const LOOK_MS = 2_000;

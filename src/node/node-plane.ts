@@ -3,7 +3,7 @@ import type { ControlActor } from '../actors/control/control-actor.js';
 import type { ControlRequests } from '../actors/control/control-options.js';
 import type { DataPlane } from '../actors/data/data-plane.js';
 import type { ActorRef } from '../actors/runtime/actor.js';
-import type { Security } from '../adapters/security/node-security.js';
+import type { Security } from '../security/node-security.js';
 import type { Logger } from '../base/log.js';
 import type { Metrics } from '../base/metrics.js';
 import type { DataReport } from '../cluster/heartbeat.js';

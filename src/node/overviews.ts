@@ -1,10 +1,10 @@
 /** What the page of a node shows of the cluster. All who look at the same moment are told from one round of questions to the other nodes. */
 import type { Visitor } from '../service/access.js';
-import { type NodeActivity, visibleTo } from '../service/activity/node-activity.js';
+import { type NodeActivity, visibleTo } from '../reports/activity/node-activity.js';
 import type { ClusterAdmin } from '../service/cluster-admin.js';
-import type { ClusterReport } from '../service/cluster-report.js';
-import { FINDINGS_MS, overviewOf, type Overview } from '../service/status/overview.js';
-import { endpointsFlag, typedBy, type WayIn } from '../service/status/typed-commands.js';
+import type { ClusterReport } from '../reports/cluster-report.js';
+import { FINDINGS_MS, overviewOf, type Overview } from '../reports/status/overview.js';
+import { endpointsFlag, typedBy, type WayIn } from '../reports/status/typed-commands.js';
 
 const KEPT_MS = 900;
 /** The last moments are told again: some node may have been late, and what lasts is found in them. */

@@ -2,7 +2,7 @@
 import type { Checkpoints } from '../actors/ecc/disk/checkpoints.js';
 import { DISK_RULES } from '../actors/ecc/disk/value-disk.js';
 import { Inheritance } from '../actors/ecc/inheritance.js';
-import { ValueFolder } from '../adapters/value-folder.js';
+import { ValueFolder } from '../disk/value-folder.js';
 import { presentBytes, presentTime } from '../base/amounts.js';
 import { MalformedBytes } from '../base/byte-reader.js';
 import { DcacheError, reasonOf } from '../base/errors.js';
@@ -12,8 +12,8 @@ import type { Persist } from '../cluster/members.js';
 import { discard, type GroupImage, heldBytesOf } from '../replication/group-image.js';
 import { decodeImage, encodeImage, type ImageSource, type ReadImage } from '../replication/image-codec.js';
 import { JournalReplay, type ReadJournal, type ReplayParts } from '../replication/journal-replay.js';
-import type { PersistenceReport } from '../service/cluster-report.js';
-import { lackOfDisk } from '../service/status/sentences.js';
+import type { PersistenceReport } from '../reports/cluster-report.js';
+import { lackOfDisk } from '../reports/status/sentences.js';
 import { STANDARD_LAYOUT } from '../store/layout.js';
 
 const LOOK_AT_DISK_MS = 10_000;

@@ -1,11 +1,11 @@
 /** A node as its Redis clients are shown it, and where they find it. */
 import { randomBytes } from 'node:crypto';
 import type { DataPlane } from '../actors/data/data-plane.js';
-import type { PubSub } from '../adapters/pubsub/pubsub.js';
-import type { RedisNode } from '../adapters/redis/redis-client.js';
-import type { NodeScripts } from '../adapters/redis/scripts/node-scripts.js';
-import type { SlotOwners } from '../adapters/redis/slot-owners.js';
-import { Tunings } from '../adapters/redis/tunings.js';
+import type { PubSub } from '../links/pubsub/pubsub.js';
+import type { RedisNode } from '../redis/redis-client.js';
+import type { NodeScripts } from '../redis/scripts/node-scripts.js';
+import type { SlotOwners } from '../redis/slot-owners.js';
+import { Tunings } from '../redis/tunings.js';
 import type { RpcServer } from '../actors/rpc-server.js';
 import { isLoopback, parseAddress } from '../base/address.js';
 import type { NodeConfig } from './config.js';

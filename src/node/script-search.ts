@@ -3,8 +3,8 @@
  * no list of scripts that the nodes would have to agree on.
  */
 import type { DataPlane } from '../actors/data/data-plane.js';
-import { findScript } from '../adapters/grpc/cluster-client.js';
-import type { Dialer } from '../adapters/security/dialer.js';
+import { findScript } from '../grpc/cluster-client.js';
+import type { Dialer } from '../security/dialer.js';
 
 const TIMEOUT_MS = 700;
 /** What no node has known is not asked for again so soon. */

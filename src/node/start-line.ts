@@ -4,7 +4,7 @@
  */
 import { isAbsolute, resolve } from 'node:path';
 import { quoted } from '../base/shell-words.js';
-import type { WayIn } from '../service/status/typed-commands.js';
+import type { WayIn } from '../reports/status/typed-commands.js';
 import type { NodeConfig } from './config.js';
 import type { NodeOptions } from './node-options.js';
 import { flagOf, SETTING_NAMES, settingOf, type SettingName } from './settings.js';

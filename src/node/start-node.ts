@@ -1,5 +1,5 @@
 /** Starts a node from options, in the place that they name or, if they name none, in the first free one. */
-import { openLogger } from '../adapters/logger.js';
+import { openLogger } from '../system/logger.js';
 import { DcacheError } from '../base/errors.js';
 import type { Logger } from '../base/log.js';
 import { isExposed, nodesOf, resolveConfig, type NodeConfig } from './config.js';

@@ -1,6 +1,6 @@
 /** The page of a node: the cluster at a glance, asked for anew every two seconds while somebody looks. */
 import { presentBytes } from '../base/amounts.js';
-import type { Overview, Timeline } from '../service/status/overview.js';
+import type { Overview, Timeline } from '../reports/status/overview.js';
 import { element, Part, type Child } from './element.js';
 import { keySearch } from './keys.js';
 import * as sections from './sections.js';

@@ -1,7 +1,7 @@
 /** Looks up a key, and lists those that begin like it. What is asked goes into the body of a request: keys stay out of addresses, and of logs. */
 import { presentBytes, presentTime } from '../base/amounts.js';
 import { legible } from '../base/legible.js';
-import type { ShownKey, ShownKeys } from '../service/key-lookup.js';
+import type { ShownKey, ShownKeys } from '../reports/key-lookup.js';
 import { type Child, element, table } from './element.js';
 import { term } from './meanings.js';
 

@@ -1,5 +1,5 @@
 /** Words that say what they mean: to whoever points at them, taps them or comes to them by the keyboard. */
-import { meaningOf } from '../service/status/words.js';
+import { meaningOf } from '../reports/status/words.js';
 import { element, type Child } from './element.js';
 
 /** One for all: the words themselves are drawn anew every few seconds. */

@@ -1,8 +1,8 @@
 /** The parts of the page that are text and tables. */
 import { presentBytes, presentTime } from '../base/amounts.js';
-import type { Finding } from '../service/status/findings.js';
-import type { GroupOverview, NodeOverview, Overview, Total } from '../service/status/overview.js';
-import type { Word } from '../service/status/words.js';
+import type { Finding } from '../reports/status/findings.js';
+import type { GroupOverview, NodeOverview, Overview, Total } from '../reports/status/overview.js';
+import type { Word } from '../reports/status/words.js';
 import { element, table, type Child, type TableOptions } from './element.js';
 import { term } from './meanings.js';
 

@@ -1,5 +1,5 @@
 /** What the page remembers of the last day, so that it asks only for what is new. */
-import type { Timeline, TimelineColumn } from '../service/status/overview.js';
+import type { Timeline, TimelineColumn } from '../reports/status/overview.js';
 
 const HOUR_MS = 3_600_000;
 const DAY_MS = 24 * HOUR_MS;

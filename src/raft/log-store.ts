@@ -1,5 +1,5 @@
 /**
- * The durable log as the shell writes it, and what both sides may rely on. Implemented on lmdb (adapters/lmdb) and in
+ * The durable log as the shell writes it, and what both sides may rely on. Implemented on lmdb (disk/lmdb) and in
  * memory for the simulator; `test/raft/raft-log-contract.ts` holds any implementation to this page.
  *
  * What is stored: the entries base+1..last, where *base* is the last entry that is gone (compacted, or covered by a received

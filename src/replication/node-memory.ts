@@ -13,7 +13,7 @@
 import { LIMITS } from '../base/limits.js';
 import type { Places } from '../cluster/places.js';
 import type { SlabPool } from '../store/slab-pool.js';
-import { type MemoryRules } from '../store/memory-cap.js';
+import { type MemoryRules } from '../store/reclaim/memory-cap.js';
 import type { KeptSums } from './kept-sums.js';
 import {
   mostPlaces,

@@ -1,6 +1,6 @@
 /**
  * Memory as the primary of a partition sees it: what a change may cost now, being the least of what this node has free and what the
- * other members have granted; how the worst off of them stands; and whether cleaning may go on (store/memory-cap.ts).
+ * other members have granted; how the worst off of them stands; and whether cleaning may go on (store/reclaim/memory-cap.ts).
  *
  * Writes stay within the allowance. What frees memory (deletes, moves, releases) may take from the reserves of all members, and so
  * goes on in small steps while there is little: one segment to move to, one release under way.
@@ -8,7 +8,7 @@
  * A member may be full of parity and lead nothing that it could evict. With a policy that evicts, the primary then makes room in its own
  * partition though its own node has enough (actors/ecc/local-groups.ts); as long as that gains anything, memory is coming back there.
  */
-import type { SharedMemory } from '../store/memory-cap.js';
+import type { SharedMemory } from '../store/reclaim/memory-cap.js';
 import type { PartitionStore } from '../store/partition-store.js';
 import { segmentCharge } from '../store/segment.js';
 import type { PeerProgress } from './peers.js';

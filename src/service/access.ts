@@ -23,7 +23,7 @@ export const STRANGER: Identity = { node: 'no', certificateName: undefined };
 /** Where nothing protects the nodes from one another. */
 export const ANYBODY: Identity = { node: 'believed', certificateName: undefined };
 
-/** Tells right passwords from wrong ones (adapters/security/logins.ts). */
+/** Tells right passwords from wrong ones (security/logins.ts). */
 export interface Logins {
   /**
    * Resolves with what proves it, which `stillHolds` knows again; undefined if it is wrong. Rejects with OVERLOADED.

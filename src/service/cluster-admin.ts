@@ -4,8 +4,8 @@ import type { GroupEpoch } from '../cluster/heartbeat.js';
 import type { GroupLossReport } from '../cluster/loss-report.js';
 import type { MapReport } from '../cluster/map-report.js';
 import type { User, UserChange } from '../cluster/users.js';
-import type { NodeActivity } from './activity/node-activity.js';
-import type { ClusterReport, NodeReport } from './cluster-report.js';
+import type { NodeActivity } from '../reports/activity/node-activity.js';
+import type { ClusterReport, NodeReport } from '../reports/cluster-report.js';
 
 export interface ClusterAdmin {
   nodeReport(): Promise<NodeReport>;

@@ -1,5 +1,5 @@
 /**
- * Kinds of collections. All are stored as hashes are; what their fields mean is the business of those who make commands of them (adapters/redis/collections/).
+ * Kinds of collections. All are stored as hashes are; what their fields mean is the business of those who make commands of them (redis/collections/).
  * Whoever asks for one kind is refused another.
  */
 import { assert } from '../base/assert.js';

@@ -1,5 +1,5 @@
 /** Everything beside its partition that later decisions of a store depend on, as numbers: for snapshots, and the hash of its state. */
-import { POLICIES } from './memory-cap.js';
+import { POLICIES } from './reclaim/memory-cap.js';
 import type { SegmentStore } from './segment-store.js';
 
 /** In place of a policy: `lru` that keeps large values. */

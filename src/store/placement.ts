@@ -5,7 +5,7 @@
  */
 import { assert } from '../base/assert.js';
 import type { LocationCommands } from './location-commands.js';
-import type { MemoryCap } from './memory-cap.js';
+import type { MemoryCap } from './reclaim/memory-cap.js';
 import type { PartitionStore } from './partition-store.js';
 import { type Head, NO_STRIPE } from './segment.js';
 

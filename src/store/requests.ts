@@ -1,5 +1,5 @@
 /**
- * What a client can ask of the cache and what it is told: one closed union each, shared by client library, adapters,
+ * What a client can ask of the cache and what it is told: one closed union each, shared by client library, doors,
  * router and store. Keys and values are byte strings; whoever makes a request hands its buffers over and does not write
  * to them again; buffers in a reply belong to the receiver.
  */

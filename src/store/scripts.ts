@@ -1,4 +1,4 @@
-/** Scripts as those know them who decide requests. What they are written in is the business of adapters/redis/scripts/. */
+/** Scripts as those know them who decide requests. What they are written in is the business of redis/scripts/. */
 import type { ReadKey } from './draft-store.js';
 import { DcacheError } from '../base/errors.js';
 import type { KeyEvent, KeyRequest, KvRequest, Script, SeenKey } from './requests.js';

@@ -18,7 +18,7 @@ import { type HashSeed, seedOfCluster, SipKeyHash } from './key-hash.js';
 import { KvDecisions } from './kv-decisions.js';
 import type { SegmentLayout } from './layout.js';
 import type { LoggedWrite } from './logged-writes.js';
-import { type MemoryRules, sameRules } from './memory-cap.js';
+import { type MemoryRules, sameRules } from './reclaim/memory-cap.js';
 import { removeKeys } from './remove-keys.js';
 import { storeAnew } from './repacking.js';
 import type { KeyWrite, ReadReply, ReadRequest, Rejection, WriteReply, WriteRequest } from './requests.js';

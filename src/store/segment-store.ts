@@ -10,15 +10,15 @@ import { assert } from '../base/assert.js';
 import { DcacheError } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
 import { ValuePacker } from '../compression/value-packer.js';
-import { Cleaner } from './cleaner.js';
+import { Cleaner } from './reclaim/cleaner.js';
 import { NONE_MARKED } from './databases.js';
-import { Expirer, PartialDeletes } from './expirer.js';
-import { Evictor } from './evictor.js';
+import { Expirer, PartialDeletes } from './reclaim/expirer.js';
+import { Evictor } from './reclaim/evictor.js';
 import { HEAD_VALUE_BYTES } from './fragments.js';
 import { HashStore } from './hashes/hash-store.js';
 import { type Location, segmentOf, STANDARD_LAYOUT } from './layout.js';
 import type { LocationCommands } from './location-commands.js';
-import { type EvictionPolicy, MemoryCap } from './memory-cap.js';
+import { type EvictionPolicy, MemoryCap } from './reclaim/memory-cap.js';
 import { PartitionStore } from './partition-store.js';
 import { Placement } from './placement.js';
 import {
@@ -32,8 +32,8 @@ import {
   RecordRefs,
   RecordView,
 } from './record.js';
-import { Reclaim, type ReliefTerms, type WantedSegment } from './reclaim.js';
-import { Room } from './room.js';
+import { Reclaim, type ReliefTerms, type WantedSegment } from './reclaim/reclaim.js';
+import { Room } from './reclaim/making-room.js';
 import { SlabPool } from './slab-pool.js';
 import { type FragmentRun, Values } from './values.js';
 import { StoredEntry } from './stored-entry.js';

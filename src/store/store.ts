@@ -5,7 +5,7 @@
  * Time is the log's: it moves only by `advanceTime`, and never back (docs/raft.md). A key whose time to live has
  * run out by the log's time does not exist.
  */
-import type { MemoryRules } from './memory-cap.js';
+import type { MemoryRules } from './reclaim/memory-cap.js';
 import type { LoggedWrite } from './logged-writes.js';
 import type { ReadReply, ReadRequest, WriteReply, WriteRequest } from './requests.js';
 

@@ -11,7 +11,7 @@ import { decodeHashHead } from './hashes/hash-head.js';
 import { Remains } from './hashes/remains.js';
 import { type Location, segmentOf } from './layout.js';
 import type { LocationCommands, RemoveReason } from './location-commands.js';
-import type { MemoryCap } from './memory-cap.js';
+import type { MemoryCap } from './reclaim/memory-cap.js';
 import type { PartitionStore } from './partition-store.js';
 import type { Placement } from './placement.js';
 import {

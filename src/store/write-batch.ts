@@ -13,7 +13,7 @@ import { ENTRY_KIND } from '../base/entry-kind.js';
 import { ByteReader, MalformedBytes } from '../base/byte-reader.js';
 import { ByteWriter } from '../base/byte-writer.js';
 import { decodeWrite, encodeWrite, isOfVersion2 } from './commands/commands.js';
-import type { EvictionPolicy, MemoryRules } from './memory-cap.js';
+import type { EvictionPolicy, MemoryRules } from './reclaim/memory-cap.js';
 import { loggedKeyAndValueBytes, type LoggedWrite } from './logged-writes.js';
 import { requestBytes } from './requests.js';
 

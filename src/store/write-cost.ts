@@ -22,7 +22,7 @@ const FIXED_BYTES = 1024;
 export const SMALL_SET_BYTES = FIXED_BYTES + 32;
 /** The same as FIXED_BYTES for each fragment, new and superseded. */
 const FRAGMENT_BYTES = 128;
-/** Of a value that is written in pieces (actors/ecc/large-writes.ts), each of which is asked about anew: the log lets go of what is applied. */
+/** Of a value that is written in pieces (actors/ecc/partition/large-writes.ts), each of which is asked about anew: the log lets go of what is applied. */
 const LOGGED_PIECES_BYTES = 4 * LIMITS.valuePieceBytes;
 
 type ChangeHash = Extract<KeyRequest, { readonly type: 'change-hash' }>;

@@ -227,7 +227,7 @@ describe('the control side', () => {
     let hasLeft = false;
     void node.side.leave().then(() => (hasLeft = true));
     expect(node.reports.at(-1)).toMatchObject({ leaving: true, letGo: [] });
-    const write = cluster.execute(1, set(own, '1'), 0);
+    const write = execute(node.side, set(own, '1'));
     node.side.onEvents([{ type: 'hand-over', groups: [{ group: 0, epoch: 1 }] }]);
     let late: unknown;
     void execute(node.side, set(other, '2')).then((reply) => (late = reply));

@@ -3,14 +3,14 @@
  * the main thread to have segments rebuilt here and in the pool. Options: --json for programs, --code=3,2 for one code only.
  */
 import { performance } from 'node:perf_hooks';
-import { CodecPool } from '../../src/adapters/codec-pool/codec-pool.js';
-import { chooseKernel } from '../../src/adapters/codec-pool/xor-kernels.js';
+import { CodecPool } from '../../src/threads/codec-pool/codec-pool.js';
+import { chooseKernel } from '../../src/threads/codec-pool/xor-kernels.js';
 import { NULL_METRICS } from '../../src/base/metrics.js';
 import { erasureCode, type ErasureCode, firstPositions } from '../../src/erasure/erasure-code.js';
 import { ErasureCodec, ScheduleCache } from '../../src/erasure/erasure-codec.js';
 import { loopKernel, type XorKernel } from '../../src/erasure/xor-kernel.js';
 import type { RebuildJob } from '../../src/recovery/rebuild-plan.js';
-import { loadAddon } from '../adapters/codec-pool/reed-solomon-addon.js';
+import { loadAddon } from '../threads/codec-pool/reed-solomon-addon.js';
 import { interleave, type Contender } from './shared/interleave.js';
 
 const CODES = [
@@ -112,7 +112,7 @@ async function compareCode(code: ErasureCode, kernel: XorKernel): Promise<Row[]>
 /** Microseconds in which the event loop of this thread was busy for a segment. */
 async function mainThreadCosts(kernel: XorKernel) {
   const code = erasureCode(3, 2);
-  const workerFile = new URL('../adapters/codec-pool/worker.js', import.meta.url);
+  const workerFile = new URL('../threads/codec-pool/worker.js', import.meta.url);
   const pool = new CodecPool({ codec: new ErasureCodec(code, kernel), threads: 1, metrics: NULL_METRICS, workerFile });
   const costs = [];
   for (const batch of BATCHES) {

@@ -7,11 +7,11 @@
 import { cpus } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Redis } from 'ioredis';
-import { COMMANDS } from '../../src/adapters/redis/command-table.js';
+import { COMMANDS } from '../../src/redis/command-table.js';
 import { Prng } from '../../src/base/prng.js';
 import { median } from '../../src/bench/measure/statistics.js';
 import { redisVersion, startRedisServers } from '../../src/bench/rivals/redis.js';
-import { CommandsOnAStore } from '../adapters/redis/collections/commands-on-a-store.js';
+import { CommandsOnAStore } from '../redis/collections/commands-on-a-store.js';
 import { UNHURRIED } from '../kv-conformance/processes.js';
 import { ProcessCluster } from '../support/process-cluster.js';
 import { eccShape, RS_3_2 } from './ecc/shapes.js';

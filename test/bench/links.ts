@@ -3,9 +3,9 @@
  * this process, on one thread. --json for programs.
  */
 import { Client, credentials, Server, ServerCredentials, type ServerDuplexStream } from '@grpc/grpc-js';
-import { openDataLinks } from '../../src/adapters/data-link/data-links.js';
-import { FRAME_HEADER_BYTES } from '../../src/adapters/data-link/frame.js';
-import { framesOf, messagesIn, sized } from '../../src/adapters/data-link/message-frames.js';
+import { openDataLinks } from '../../src/links/data/data-links.js';
+import { FRAME_HEADER_BYTES } from '../../src/links/data/frame.js';
+import { framesOf, messagesIn, sized } from '../../src/links/data/message-frames.js';
 import { type Incarnation, type NodeId, isIncarnation, isNodeId } from '../../src/base/ids.js';
 import { LIMITS } from '../../src/base/limits.js';
 import { NULL_LOGGER } from '../../src/base/log.js';

@@ -3,6 +3,7 @@ import { spawnSync } from 'node:child_process';
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { isBuiltin } from 'node:module';
 import { join } from 'node:path';
+import { pathToFileURL } from 'node:url';
 import { beforeAll, describe, expect, test } from 'vitest';
 import { requireBuild } from '../support/dist.js';
 
@@ -22,9 +23,15 @@ describe('bundle/', () => {
   });
 
   test('has the threads where those look for them who start them', () => {
-    for (const file of ['bundle/node/control-thread.js', 'bundle/adapters/codec-pool/worker.js']) {
+    for (const file of ['bundle/node/control-thread.js', 'bundle/threads/codec-pool/worker.js']) {
       expect([file, existsSync(join(ROOT, file))]).toEqual([file, true]);
     }
+  });
+
+  test('has them where running nodes of earlier releases look for them as well', async () => {
+    const file = pathToFileURL(join(ROOT, 'bundle/adapters/dictionary-trainer/worker.js')).href;
+    expect(await import(file)).toHaveProperty('default', expect.any(Function));
+    expect(existsSync(join(ROOT, 'bundle/adapters/codec-pool/worker.js'))).toBe(true);
   });
 
   test('tells a module an address from which the project is as far away as from its source', () => {

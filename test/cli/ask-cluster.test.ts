@@ -1,8 +1,8 @@
 /** Commands that change something, when a connection breaks under them. */
 import { expect, test } from 'vitest';
-import { ClientServer } from '../../src/adapters/grpc/client-server.js';
-import { addNode } from '../../src/adapters/grpc/cluster-client.js';
-import { LargeValueBudgets } from '../../src/adapters/grpc/session-uploads.js';
+import { ClientServer } from '../../src/grpc/client-server.js';
+import { addNode } from '../../src/grpc/cluster-client.js';
+import { LargeValueBudgets } from '../../src/grpc/session-uploads.js';
 import { NULL_LOGGER } from '../../src/base/log.js';
 import { portHint } from '../../src/cli/port-hint.js';
 import { askCluster } from '../../src/cli/ask-cluster.js';

@@ -1,11 +1,11 @@
 /** `dcache cluster remove` at a node whose answers are made up. */
 import { afterEach, expect, test, vi } from 'vitest';
-import { ClientServer } from '../../src/adapters/grpc/client-server.js';
-import { LargeValueBudgets } from '../../src/adapters/grpc/session-uploads.js';
+import { ClientServer } from '../../src/grpc/client-server.js';
+import { LargeValueBudgets } from '../../src/grpc/session-uploads.js';
 import { DcacheError, type ErrorCode } from '../../src/base/errors.js';
 import { NULL_LOGGER } from '../../src/base/log.js';
 import ClusterRemove from '../../src/cli/commands/cluster/remove.js';
-import type { ClusterReport } from '../../src/service/cluster-report.js';
+import type { ClusterReport } from '../../src/reports/cluster-report.js';
 import { newMap } from '../cluster/some-maps.js';
 import { FakeCache, NO_ADMIN } from '../support/fake-cache.js';
 import { clusterOf, transferTo } from './some-reports.js';

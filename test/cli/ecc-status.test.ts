@@ -1,9 +1,9 @@
 import { describe, expect, test } from 'vitest';
-import type { ClusterReport, NodeReport } from '../../src/service/cluster-report.js';
-import { bearableOf, tellsOfLoss } from '../../src/service/status/cluster-state.js';
+import type { ClusterReport, NodeReport } from '../../src/reports/cluster-report.js';
+import { bearableOf, tellsOfLoss } from '../../src/reports/status/cluster-state.js';
 import { mapTable } from '../../src/cli/map-table.js';
 import { statusTable } from '../../src/cli/status-table.js';
-import { summary } from '../../src/service/status/sentences.js';
+import { summary } from '../../src/reports/status/sentences.js';
 import { reportMap, type MapReport } from '../../src/cluster/map-report.js';
 import { EMPTY_MAP } from '../../src/cluster/cluster-map.js';
 import { groupOf, life, newMap, node as nodeId } from '../cluster/some-maps.js';

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import type { ClusterReport } from '../../src/service/cluster-report.js';
+import type { ClusterReport } from '../../src/reports/cluster-report.js';
 import { DcacheError } from '../../src/base/errors.js';
 import { ReportSource } from '../../src/cli/report-source.js';
 import { newMap } from '../cluster/some-maps.js';

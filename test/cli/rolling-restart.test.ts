@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import type { ClusterReport, NodeReport } from '../../src/service/cluster-report.js';
+import type { ClusterReport, NodeReport } from '../../src/reports/cluster-report.js';
 import { absenceProblem, type RestartEvent, restartOne, restartOrder } from '../../src/cli/rolling-restart.js';
 import { reportMap } from '../../src/cluster/map-report.js';
 import { wayBack } from '../../src/cluster/redundancy.js';

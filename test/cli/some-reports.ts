@@ -1,5 +1,5 @@
 /** Status reports of clusters of three nodes, for tests of what is shown of them. */
-import type { ClusterReport, EccNodeReport, NodeReport, TransferReport } from '../../src/service/cluster-report.js';
+import type { ClusterReport, EccNodeReport, NodeReport, TransferReport } from '../../src/reports/cluster-report.js';
 import type { ClusterMap } from '../../src/cluster/cluster-map.js';
 import { reportMap } from '../../src/cluster/map-report.js';
 import { life } from '../cluster/some-maps.js';

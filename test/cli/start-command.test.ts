@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { joinCommand, startCommand as startCommandOf } from '../../src/cli/start-command.js';
 import { newMap } from '../cluster/some-maps.js';
-import { replaceCommand } from '../../src/service/status/start-command.js';
+import { replaceCommand } from '../../src/reports/status/start-command.js';
 import { clusterOf, DOWN } from './some-reports.js';
 
 test('a node of the default layout is started again with what all were started with', () => {

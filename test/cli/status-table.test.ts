@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import type { ClusterReport, NodeReport } from '../../src/service/cluster-report.js';
+import type { ClusterReport, NodeReport } from '../../src/reports/cluster-report.js';
 import { statusTable } from '../../src/cli/status-table.js';
-import { summary } from '../../src/service/status/sentences.js';
+import { summary } from '../../src/reports/status/sentences.js';
 import { presentBytes } from '../../src/base/amounts.js';
 
 const node = (nodeId: string, changed: Partial<NodeReport> = {}): NodeReport => ({

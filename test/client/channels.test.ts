@@ -1,7 +1,7 @@
 /** `publish` and `subscribe` of the library, with real ports of nodes. */
 import { afterEach, expect, test } from 'vitest';
-import { ClientServer } from '../../src/adapters/grpc/client-server.js';
-import { LargeValueBudgets } from '../../src/adapters/grpc/session-uploads.js';
+import { ClientServer } from '../../src/grpc/client-server.js';
+import { LargeValueBudgets } from '../../src/grpc/session-uploads.js';
 import { NULL_LOGGER } from '../../src/base/log.js';
 import { DcacheClient } from '../../src/client/client.js';
 import { bufferCodec, jsonCodec } from '../../src/client/codec.js';

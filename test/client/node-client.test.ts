@@ -1,7 +1,7 @@
 /** The two ways from a client to one node. */
 import { afterEach, expect, test, vi } from 'vitest';
-import { FirstCluster } from '../../src/adapters/grpc/cluster-bond.js';
-import { type Dialer, PLAIN } from '../../src/adapters/security/dialer.js';
+import { FirstCluster } from '../../src/grpc/cluster-bond.js';
+import { type Dialer, PLAIN } from '../../src/security/dialer.js';
 import { NodeClient } from '../../src/client/node-client.js';
 import { ALWAYS, FOREVER, type KvReply, type KvRequest } from '../../src/store/requests.js';
 import { FakeNode, mapAnswers } from '../support/fake-node.js';

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { SilentAddress } from '../../src/adapters/grpc/channel.js';
+import { SilentAddress } from '../../src/grpc/channel.js';
 import { DcacheError, type ErrorCode } from '../../src/base/errors.js';
 import { Round } from '../../src/client/requester.js';
 

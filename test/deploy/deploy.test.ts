@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { Parser } from '@oclif/core';
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { parse, parseAllDocuments } from 'yaml';
-import { ROUTES } from '../../src/adapters/http-server.js';
+import { ROUTES } from '../../src/http/http-server.js';
 import { nodeFlags, nodeOptions } from '../../src/cli/node-flags.js';
 import { resolveConfig } from '../../src/node/config.js';
 

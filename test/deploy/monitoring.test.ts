@@ -5,8 +5,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { parse, stringify } from 'yaml';
-import { renderRecorded } from '../../src/adapters/metrics/exposition.js';
-import { MetricsRecorder } from '../../src/adapters/metrics/recorder.js';
+import { renderRecorded } from '../../src/metrics/exposition.js';
+import { MetricsRecorder } from '../../src/metrics/recorder.js';
 import { ERROR_CODES } from '../../src/base/errors.js';
 import { METRICS } from '../../src/base/metrics.js';
 

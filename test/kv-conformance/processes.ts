@@ -1,5 +1,5 @@
 /** A cluster of real processes under the suite, which may be made to lose nodes. */
-import type { ClusterReport } from '../../src/service/cluster-report.js';
+import type { ClusterReport } from '../../src/reports/cluster-report.js';
 import type { Mode } from '../../src/base/ids.js';
 import { ProcessCluster, type ClusterShape, type NodeFlags } from '../support/process-cluster.js';
 import type { ClusterUnderTest } from './context.js';

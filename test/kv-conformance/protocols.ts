@@ -26,9 +26,9 @@ const ONLY_REDIS = 'the client library has no methods for hashes';
 const OF_THE_LIBRARY = 'the client library does this by itself';
 
 const NOT_IN_REDIS: Readonly<Record<string, string>> = {
-  'bad input': 'what the client library refuses; test/redis/bad-input.test.ts has what the port does',
-  'on the wire': 'messages of gRPC; test/adapters/redis has those of Redis',
-  transactions: 'test/redis has those of MULTI',
+  'bad input': 'what the client library refuses; test/redis-clients/bad-input.test.ts has what the port does',
+  'on the wire': 'messages of gRPC; test/redis has those of Redis',
+  transactions: 'test/redis-clients has those of MULTI',
   'values in the making': OF_THE_LIBRARY,
   'a value has a version': NO_VERSIONS,
   'versions grow with every change, and with nothing else': NO_VERSIONS,

@@ -1,8 +1,8 @@
 /** Requests that no client library sends: nodes refuse them by themselves, with the status and the code of the table. */
 import { credentials, Client, Metadata, status, type ServiceError } from '@grpc/grpc-js';
 import { afterAll, expect, test } from 'vitest';
-import { KvDefinition } from '../../src/adapters/grpc/generated/dcache/v1/kv.js';
-import { serviceDefinition } from '../../src/adapters/grpc/service-definition.js';
+import { KvDefinition } from '../../src/grpc/generated/dcache/v1/kv.js';
+import { serviceDefinition } from '../../src/grpc/service-definition.js';
 import { EMPTY_BYTES } from '../../src/base/bytes.js';
 import { ERRORS, type ErrorCode } from '../../src/base/errors.js';
 import { LIMITS } from '../../src/base/limits.js';

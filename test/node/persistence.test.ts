@@ -5,7 +5,7 @@ import { beforeEach, expect, test } from 'vitest';
 import { NULL_LOGGER } from '../../src/base/log.js';
 import { Persistence } from '../../src/node/persistence.js';
 import type { GroupImage } from '../../src/replication/group-image.js';
-import { lackOfDisk } from '../../src/service/status/sentences.js';
+import { lackOfDisk } from '../../src/reports/status/sentences.js';
 import { life } from '../cluster/some-maps.js';
 import { someImage } from '../replication/some-images.js';
 import { SegmentCandidates } from '../../src/replication/reusable-segments.js';

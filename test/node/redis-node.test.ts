@@ -1,5 +1,5 @@
 /** Whom the Redis port of a node serves. */
-import { NodeScripts } from '../../src/adapters/redis/scripts/node-scripts.js';
+import { NodeScripts } from '../../src/redis/scripts/node-scripts.js';
 import { NULL_LOGGER } from '../../src/base/log.js';
 import { expect, test } from 'vitest';
 import { resolveConfig } from '../../src/node/config.js';

@@ -21,7 +21,7 @@ import { encodeFields, fieldsIn } from '../../src/store/hashes/fields.js';
 import { encodeAny, encodeValues, pageOf } from '../../src/store/hashes/hash-answers.js';
 import { encodeInteger } from '../../src/store/number-values.js';
 import { MapStoreRestore, MapStoreSnapshot, type MapRecord, type MapStoreState } from './map-store-snapshot.js';
-import { NO_CAP, type MemoryRules } from '../../src/store/memory-cap.js';
+import { NO_CAP, type MemoryRules } from '../../src/store/reclaim/memory-cap.js';
 import { UPLOAD_GONE, type LoggedWrite } from '../../src/store/logged-writes.js';
 import {
   isWrite,

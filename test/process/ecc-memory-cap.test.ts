@@ -1,6 +1,6 @@
 /** The memory cap of ecc mode between real processes: full to the brim, and out of it again. */
 import { expect } from 'vitest';
-import type { ClusterReport } from '../../src/service/cluster-report.js';
+import type { ClusterReport } from '../../src/reports/cluster-report.js';
 import type { DcacheClient } from '../../src/client/client.js';
 import type { ClusterShape } from '../support/process-cluster.js';
 import { eccScene, untilRedundant } from './ecc-scene.js';

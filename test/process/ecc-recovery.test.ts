@@ -1,6 +1,6 @@
 /** Amounts of data that take a moment to move: nodes that die while they are refilled, and values that are written over and over. */
 import { expect } from 'vitest';
-import type { NodeReport } from '../../src/service/cluster-report.js';
+import type { NodeReport } from '../../src/reports/cluster-report.js';
 import type { DcacheClient } from '../../src/client/client.js';
 import { eccScene, placesByNode, setAll, untilRedundant, untilWritten } from './ecc-scene.js';
 import { readAll, type Scene } from './harness.js';

@@ -2,7 +2,7 @@
 import { test } from 'vitest';
 import { DcacheError } from '../../src/base/errors.js';
 import type { DcacheClient } from '../../src/client/client.js';
-import type { ClusterReport } from '../../src/service/cluster-report.js';
+import type { ClusterReport } from '../../src/reports/cluster-report.js';
 import type { PartitionName } from '../../src/cluster/cluster-map.js';
 import { placesHeld } from '../../src/cluster/places.js';
 import { partitionOfSlot, slotOf } from '../../src/cluster/slots.js';

@@ -1,6 +1,6 @@
 /** A value at the limit on three nodes of raft mode: the control threads have small entries to write, and nobody is elected anew. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { fetchClusterReport } from '../../src/adapters/grpc/cluster-client.js';
+import { fetchClusterReport } from '../../src/grpc/cluster-client.js';
 import { LIMITS } from '../../src/base/limits.js';
 import { bufferCodec, DcacheClient } from '../../src/index.js';
 import { ProcessCluster } from '../support/process-cluster.js';

@@ -1,6 +1,6 @@
 /** Clients that wait for elements at one node, while another one, which leads their lists, dies: they wait on, and each element that comes later reaches one. */
 import { expect, test } from 'vitest';
-import { SHAPES } from '../redis/redis-cluster.js';
+import { SHAPES } from '../redis-clients/redis-cluster.js';
 import { RedisSocket } from '../support/redis-socket.js';
 import { primaryOf, untilRedundant } from './ecc-scene.js';
 import { playScene, SCENE_TIMEOUT_MS, type Scene } from './harness.js';

@@ -1,8 +1,8 @@
 /** What a person who looks on sees: `cluster status --watch` and `doctor`, while the cluster changes under them. */
 import { expect } from 'vitest';
 import type { Finding } from '../../src/cli/doctor/finding.js';
-import type { ClusterReport } from '../../src/service/cluster-report.js';
-import type { Overview } from '../../src/service/status/overview.js';
+import type { ClusterReport } from '../../src/reports/cluster-report.js';
+import type { Overview } from '../../src/reports/status/overview.js';
 import { scene, type Scene } from './harness.js';
 
 /** Reports of `status --watch --json`, or the errors that it showed instead. */

@@ -1,113 +1,60 @@
-/** Programs with a database each on one cluster, as they see each other: not at all. */
-import { Redis } from 'ioredis';
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { DcacheClient } from '../../src/client/client.js';
-import type { ProcessCluster } from '../support/process-cluster.js';
-import { RedisSocket } from '../support/redis-socket.js';
-import { SHAPES, startUnhurried } from './redis-cluster.js';
+/** What a connection asks for in the database that it has chosen: before all nodes know databases, and with the rights of a user. */
+import { afterEach, beforeEach, expect, test } from 'vitest';
+import { DATABASES_CLUSTER_VERSION } from '../../src/cluster/cluster-version.js';
+import { Access } from '../../src/service/access.js';
+import { databaseOf, nameOf } from '../../src/store/databases.js';
+import { isWrite, type KvRequest } from '../../src/store/requests.js';
+import { SegmentKvStore } from '../../src/store/segment-kv-store.js';
+import { FakeRedisPort } from '../support/fake-redis-port.js';
+import type { RedisSocket } from '../support/redis-socket.js';
 
-/** More than a flush of one database removes in one step. */
-const MANY = 3_000;
-const DATABASES = [0, 3, 9];
+let port: FakeRedisPort;
+let client: RedisSocket;
+let access: Access;
+let asked: KvRequest[];
 
-describe.each(SHAPES)('in %s', (_, shape) => {
-  let cluster: ProcessCluster | undefined;
-  let programs: readonly Redis[] = [];
-  const portOf = (node: string): number => Number(cluster?.planOf(node).redis.split(':')[1]);
+beforeEach(async () => {
+  const store = new SegmentKvStore();
+  asked = [];
+  access = new Access();
+  port = await FakeRedisPort.open((request) => {
+    asked.push(request);
+    return Promise.resolve(isWrite(request) ? store.apply(request) : store.read(request, 1_000));
+  }, access);
+  client = await port.connect();
+});
+afterEach(() => port.close());
 
-  beforeAll(async () => {
-    cluster = await startUnhurried(shape);
-    programs = DATABASES.map((db, i) => new Redis({ port: portOf(`n${i + 1}`), db }));
-  });
-  afterAll(async () => {
-    for (const program of programs) program.disconnect();
-    await cluster?.stop();
-  });
+const ask = async (line: string): Promise<string> => (await client.ask(...line.split(' '))).trimEnd();
 
-  const sizes = (): Promise<readonly number[]> => Promise.all(programs.map((program) => program.dbsize()));
-  const names = (program: Redis): Promise<readonly string[]> => program.keys('*');
+test('while nodes of earlier releases are there, all keys are in database 0', async () => {
+  port.cache.clusterVersion = DATABASES_CLUSTER_VERSION - 1;
+  expect(await ask('SELECT 1')).toMatch(
+    /^-ERR databases other than 0 need release 0\.3\.0 on all nodes: dcache cluster/,
+  );
+  expect(await ask('COPY a b DB 1')).toMatch(/^-ERR databases other than 0 need release/);
+  expect(await ask('SELECT 0')).toBe('+OK');
+  for (const line of ['MULTI', 'SELECT 2', 'SET a 1', 'EXEC', 'FLUSHDB', 'FLUSHALL']) await ask(line);
+  expect(asked).toMatchObject([{ type: 'set', key: Buffer.from('a') }, { type: 'flush' }, { type: 'flush' }]);
+  expect(asked.every((request) => !('database' in request))).toBe(true);
+  port.cache.clusterVersion = DATABASES_CLUSTER_VERSION;
+  expect(await ask('SELECT 1')).toBe('+OK');
+});
 
-  test('three programs use the same names, and one of them is flushed', async () => {
-    for (const [i, program] of programs.entries()) {
-      const pipeline = program.pipeline();
-      for (let key = 0; key < MANY; key++) pipeline.set(`key:${key}`, `${i}`);
-      await pipeline.exec();
-    }
-    expect(await sizes()).toEqual([MANY, MANY, MANY]);
-    const [first, second, third] = programs;
-    expect(await second?.flushdb()).toBe('OK');
-    expect(await sizes()).toEqual([MANY, 0, MANY]);
-    expect(await Promise.all(programs.map((program) => program.get('key:7')))).toEqual(['0', null, '2']);
-    expect((await names(programs[2]!)).length).toBe(MANY);
-    expect(await first?.flushdb()).toBe('OK');
-    expect(await sizes()).toEqual([0, 0, MANY]);
-    expect(await third?.get('key:7')).toBe('2');
-    expect(await third?.info('keyspace')).toBe(`# Keyspace\r\ndb9:keys=${MANY},expires=0,avg_ttl=0\r\n`);
-    expect(await first?.flushall()).toBe('OK');
-    expect(await sizes()).toEqual([0, 0, 0]);
-  });
-
-  test('the library sees database 0, and clears no other', async () => {
-    const [first, second] = programs;
-    const client = new DcacheClient({ endpoints: cluster?.endpoints ?? [] });
-    await first?.set('fruit', 'cherry');
-    await second?.set('fruit', 'plum');
-    expect([await client.count(), await client.get('fruit')]).toEqual([1, 'cherry']);
-    const found: string[] = [];
-    for await (const key of client.keys()) found.push(key);
-    expect(found).toEqual(['fruit']);
-    expect(await client.flush()).toBe(1);
-    expect(await sizes()).toEqual([0, 1, 0]);
-    await client.close();
-  });
-
-  test('a random key is any of them, also where all are together', async () => {
-    const third = programs[2]!;
-    await third.mset(Object.fromEntries(Array.from({ length: 8 }, (_, i) => [`random:${i}`, '1'])));
-    const found = new Set<string | null>();
-    for (let i = 0; i < 1_000 && found.size < 4; i++) found.add(await third.randomkey());
-    expect(found.size).toBe(4);
-  });
-
-  test('a script finds keys by a pattern: those of its database, with what it has done itself', async () => {
-    const [first, second, third] = [programs[0]!, programs[1]!, programs[2]!];
-    await Promise.all([first.set('found:0', '1'), second.set('found:3', '1')]);
-    const script = `
-      redis.call('INCR', KEYS[1])
-      redis.call('DEL', 'found:a')
-      redis.call('SET', 'found:c', 'more:*')
-      local names = redis.call('KEYS', 'found:*')
-      for _, name in ipairs(redis.call('KEYS', redis.call('GET', names[1]))) do table.insert(names, name) end
-      table.sort(names)
-      return names`;
-    const [, names, runs] = await Promise.all([
-      third.mset('found:a', '1', 'found:b', 'more:*', 'more:1', '1'),
-      third.eval(script, 1, 'runs'),
-      third.get('runs'),
-    ]);
-    expect([names, runs]).toEqual([['found:b', 'found:c', 'more:1'], '1']);
-    expect(await first.eval("return redis.call('KEYS', 'found:*')", 0)).toEqual(['found:0']);
-    expect(await third.eval("return redis.call('DEL', unpack(redis.call('KEYS', 'found:*')))", 0)).toBe(2);
-    expect(await third.eval("return #redis.call('KEYS', 'found:*')", 0)).toBe(0);
-  });
-
-  test('a script may ask for many patterns, but not for ever new ones, nor for too many names', async () => {
-    const third = programs[2]!;
-    await third.mset('worker:599', '1', 'chain', '1');
-    const many = "local n = 0 for i = 1, 600 do n = n + #redis.call('KEYS', 'worker:' .. i) end return n";
-    expect(await third.eval(many, 1, 'chain')).toBe(1);
-    const endless = "local p = 'chain' while #redis.call('KEYS', p) > 0 do p = p .. '*' end";
-    await expect(third.eval(endless, 0)).rejects.toThrow('with ever new patterns; nothing is done');
-    await Promise.all(Array.from({ length: 600 }, (_, i) => third.set(`long:${i}`.padEnd(1_000, '.'), '1')));
-    await expect(third.eval("return #redis.call('KEYS', 'long:*')", 0)).rejects.toThrow('use SCAN outside of it');
-  });
-
-  test('a connection is listed with its database', async () => {
-    const socket = await RedisSocket.open(cluster?.planOf('n1').redis ?? '');
-    await socket.ask('SELECT', '12');
-    expect(await socket.ask('CLIENT', 'INFO')).toMatch(/ db=12 /);
-    await socket.ask('RESET');
-    expect(await socket.ask('CLIENT', 'INFO')).toMatch(/ db=0 /);
-    socket.close();
-  });
+test('the rights of a user are about names, whatever the database', async () => {
+  access.setUsers([
+    { name: 'default', role: 'write', prefixes: [Buffer.from('mine:')], passwords: [], needsNoPassword: true },
+  ]);
+  for (const database of [0, 1, 9]) {
+    expect(await ask(`SELECT ${database}`)).toBe('+OK');
+    expect(await ask('SET mine:a 1')).toBe('+OK');
+    expect(await ask('SET yours:a 1')).toBe('-NOPERM the user default may not use the key "yours:a"');
+    expect(await ask('KEYS *')).toBe('*1\r\n$6\r\nmine:a');
+  }
+  const writes = asked.flatMap((request) => (request.type === 'set' ? [request.key] : []));
+  expect(writes.map((key) => [databaseOf(key), String(Buffer.from(nameOf(key)))])).toEqual([
+    [0, 'mine:a'],
+    [1, 'mine:a'],
+    [9, 'mine:a'],
+  ]);
 });

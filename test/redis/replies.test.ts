@@ -1,146 +1,67 @@
-/** The replies of every command, byte for byte: but for ours.ts those of Redis 7.0.15, from which the scripts were made. */
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { COMMANDS } from '../../src/adapters/redis/command-table.js';
-import { WITNESSES } from '../../src/adapters/redis/scripts/command-events.js';
-import { testNearCache } from '../client/near/on-a-cluster.js';
-import type { ProcessCluster } from '../support/process-cluster.js';
-import { RedisSocket } from '../support/redis-socket.js';
-import { testAcrossNodes } from './across-nodes.js';
-import { SHAPES, someFollower, startUnhurried } from './redis-cluster.js';
-import { CONNECTION } from './scripts/connection.js';
-import { DATABASES } from './scripts/databases.js';
-import { HASHES } from './scripts/hashes.js';
-import { KEYSPACE } from './scripts/keyspace.js';
-import { LIFETIMES } from './scripts/lifetimes.js';
-import { LISTS } from './scripts/lists.js';
-import { LUA } from './scripts/lua.js';
-import { NUMBERS } from './scripts/numbers.js';
-import { OURS } from './scripts/ours.js';
-import { RENAMES } from './scripts/renames.js';
-import { requestOf, shown, type Line } from './scripts/script.js';
-import { SETS } from './scripts/sets.js';
-import { SORTED_SETS } from './scripts/sorted-sets.js';
-import { STREAMS } from './scripts/streams.js';
-import { STRINGS } from './scripts/strings.js';
+import { describe, expect, test } from 'vitest';
+import {
+  errorReply,
+  OK,
+  releaseRedisReply,
+  writeReply,
+  type Protocol,
+  type Reply,
+  type ReplySink,
+} from '../../src/redis/replies.js';
+import type { PinnedValue } from '../../src/store/requests.js';
 
-const SCRIPTS = Object.entries({
-  ...STRINGS,
-  ...NUMBERS,
-  ...HASHES,
-  ...SETS,
-  ...LISTS,
-  ...SORTED_SETS,
-  ...STREAMS,
-  ...LIFETIMES,
-  ...KEYSPACE,
-  ...RENAMES,
-  ...LUA,
-  ...CONNECTION,
-  ...DATABASES,
-  ...OURS,
+function written(reply: Reply, protocol: Protocol): string {
+  const parts: Uint8Array[] = [];
+  const sink: ReplySink = {
+    text: (text) => void parts.push(Buffer.from(text, 'latin1')),
+    bytes: (bytes) => void parts.push(bytes),
+    pinned: (value) => void parts.push(...value.parts),
+  };
+  writeReply(sink, reply, protocol);
+  return Buffer.concat(parts).toString();
+}
+
+function pinned(...parts: string[]): PinnedValue & { released: number } {
+  const bytes = parts.join('').length;
+  return {
+    ...{ parts: parts.map((part) => Buffer.from(part)), bytes, released: 0 },
+    release() {
+      this.released++;
+    },
+  };
+}
+
+const MAP: Reply = { type: 'map', entries: [['proto', 3], ['modules', []]] }; // prettier-ignore
+
+describe('each reply in both versions of the protocol', () => {
+  test.each<[string, Reply, string, string]>([
+    ['a status', OK, '+OK\r\n', '+OK\r\n'],
+    ['an error', errorReply('ERR no'), '-ERR no\r\n', '-ERR no\r\n'],
+    ['an error that quotes lines', errorReply('ERR a\r\n+OK\nb'), '-ERR a +OK b\r\n', '-ERR a +OK b\r\n'],
+    ['an integer', 7, ':7\r\n', ':7\r\n'],
+    ['a large integer', 2n ** 63n - 1n, ':9223372036854775807\r\n', ':9223372036854775807\r\n'],
+    ['a text, its length in bytes', 'é', '$2\r\né\r\n', '$2\r\né\r\n'],
+    ['bytes', Uint8Array.of(13, 10), '$2\r\n\r\n\r\n', '$2\r\n\r\n\r\n'],
+    ['no bytes', new Uint8Array(), '$0\r\n\r\n', '$0\r\n\r\n'],
+    ['nothing', null, '$-1\r\n', '_\r\n'],
+    ['no array', { type: 'no-array' }, '*-1\r\n', '_\r\n'],
+    ['an array', ['a', null, [1]], '*3\r\n$1\r\na\r\n$-1\r\n*1\r\n:1\r\n', '*3\r\n$1\r\na\r\n_\r\n*1\r\n:1\r\n'],
+    [
+      'a map',
+      MAP,
+      '*4\r\n$5\r\nproto\r\n:3\r\n$7\r\nmodules\r\n*0\r\n',
+      '%2\r\n$5\r\nproto\r\n:3\r\n$7\r\nmodules\r\n*0\r\n',
+    ],
+    ['a set', { type: 'set', items: [1, 2] }, '*2\r\n:1\r\n:2\r\n', '~2\r\n:1\r\n:2\r\n'],
+    ['a text for people', { type: 'text', text: 'hé' }, '$3\r\nhé\r\n', '=7\r\ntxt:hé\r\n'],
+    ['a value in the store', { type: 'pinned', value: pinned('ab', 'c') }, '$3\r\nabc\r\n', '$3\r\nabc\r\n'],
+  ])('%s', (_, reply, old, recent) => {
+    expect([written(reply, 2), written(reply, 3)]).toEqual([old, recent]);
+  });
 });
 
-test('the scripts have every command', () => {
-  const asked = new Set(SCRIPTS.flatMap(([, lines]) => lines.map(([line]) => line.split(' ')[0]?.toLowerCase())));
-  // Says goodbye, or much that differs from node to node: tests of their own.
-  const others = ['quit', 'info', 'command', 'time'];
-  for (const { name, group } of COMMANDS.values()) if (group === 'pubsub') others.push(name);
-  expect([...COMMANDS.keys()].filter((name) => !asked.has(name) && !others.includes(name))).toEqual([]);
-});
-
-test('each command that decides what it writes says which events it has', () => {
-  const deciding = [...COMMANDS.values()].filter(
-    ({ plan, course, flags }) => !plan && course && flags.includes('write'),
-  );
-  expect(deciding.map(({ name }) => name).filter((name) => !WITNESSES.has(name))).toEqual([]);
-});
-
-describe.each(SHAPES)('in %s', (_, shape) => {
-  let cluster: ProcessCluster | undefined;
-  let address = '';
-
-  beforeAll(async () => {
-    cluster = await startUnhurried(shape);
-    address = cluster.planOf(await someFollower(cluster)).redis;
-  });
-  afterAll(() => cluster?.stop());
-
-  /** Runs `work` on a connection of its own, to an empty cache. */
-  async function connected<T>(work: (socket: RedisSocket) => Promise<T>): Promise<T> {
-    const socket = await RedisSocket.open(address);
-    try {
-      expect(await socket.ask('FLUSHALL')).toBe('+OK\r\n');
-      return await work(socket);
-    } finally {
-      socket.close();
-    }
-  }
-
-  test.each(SCRIPTS)('%s', async (__, lines) => {
-    const oneByOne = await connected(async (socket) => {
-      const answered: Line[] = [];
-      for (const [line, expected] of lines) {
-        socket.send(requestOf(line));
-        answered.push([line, shown(await socket.reply(), expected)]);
-      }
-      return answered;
-    });
-    expect(oneByOne).toEqual(lines);
-
-    const together = await connected(async (socket) => {
-      socket.send(Buffer.concat(lines.map(([line]) => requestOf(line))));
-      const answered: Line[] = [];
-      for (const [line, expected] of lines) answered.push([line, shown(await socket.reply(), expected)]);
-      return answered;
-    });
-    expect(together).toEqual(lines);
-  });
-
-  const started = (): ProcessCluster => cluster ?? expect.fail('it has started');
-  describe('across nodes', () => testAcrossNodes(started));
-  describe('with a near cache', () => testNearCache(started, shape.mode));
-
-  test('HELLO 3 changes what replies look like', async () => {
-    await connected(async (socket) => {
-      const hello = await socket.ask('HELLO', '3', 'AUTH', 'default', 'any', 'SETNAME', 'me');
-      expect(hello).toMatch(
-        /^%7\r\n\$6\r\nserver\r\n\$5\r\nredis\r\n\$7\r\nversion\r\n\$\d\r\n7\.[\d.]+\r\n\$5\r\nproto\r\n:3\r\n\$2\r\nid\r\n:\d+\r\n\$4\r\nmode\r\n\$10\r\nstandalone\r\n\$4\r\nrole\r\n\$6\r\nmaster\r\n\$7\r\nmodules\r\n\*0\r\n$/,
-      );
-      expect(await socket.ask('GET', 'none')).toBe('_\r\n');
-      expect(await socket.ask('SET', 'none', '1', 'XX')).toBe('_\r\n');
-      expect(await socket.ask('MGET', 'none')).toBe('*1\r\n_\r\n');
-      expect(await socket.ask('CONFIG', 'GET', 'timeout')).toBe('%1\r\n$7\r\ntimeout\r\n$1\r\n0\r\n');
-      expect(await socket.ask('INFO', 'replication')).toMatch(/^=\d+\r\ntxt:# Replication\r\nrole:master\r\n/);
-      expect(await socket.ask('CLIENT', 'INFO')).toMatch(/^=\d+\r\ntxt:id=\d+ .* name=me .*resp=3 .*\n\r\n$/);
-      expect(await socket.ask('RESET')).toBe('+RESET\r\n');
-      expect(await socket.ask('GET', 'none')).toBe('$-1\r\n');
-    });
-  });
-
-  test('INFO has what clients look for before they begin', async () => {
-    const info = await connected((socket) => socket.ask('INFO'));
-    const fields = ['redis_version:7.', 'redis_mode:standalone', 'role:master', 'loading:0', 'cluster_enabled:0'];
-    for (const field of [...fields, 'connected_slaves:0', 'arch_bits:64', 'maxmemory_policy:']) {
-      expect(info).toContain(`\r\n${field}`);
-    }
-  });
-
-  test('COMMAND names every command, and nothing that is null', async () => {
-    await connected(async (socket) => {
-      expect(await socket.ask('COMMAND', 'COUNT')).toBe(`:${COMMANDS.size}\r\n`);
-      for (const reply of [await socket.ask('COMMAND'), await socket.ask('COMMAND', 'DOCS')]) {
-        for (const name of COMMANDS.keys()) expect(reply).toContain(`$${name.length}\r\n${name}\r\n`);
-        expect(reply).not.toContain('$-1');
-      }
-    });
-  });
-
-  test('QUIT is answered, and the connection ends', async () => {
-    const all = await connected((socket) => {
-      socket.send(Buffer.concat([requestOf('SET a 1'), requestOf('QUIT'), requestOf('SET a 2')]));
-      return socket.rest();
-    });
-    expect(all).toBe('+OK\r\n+OK\r\n');
-    expect(await connected((socket) => socket.ask('TIME'))).toMatch(/^\*2\r\n\$10\r\n\d+\r\n\$\d\r\n\d+\r\n$/);
-  });
+test('a reply that nobody will send lets go of every value in it', () => {
+  const values = [pinned('a'), pinned('b')] as const;
+  releaseRedisReply([{ type: 'pinned', value: values[0] }, null, [{ type: 'pinned', value: values[1] }]]);
+  expect(values.map(({ released }) => released)).toEqual([1, 1]);
 });

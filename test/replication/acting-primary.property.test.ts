@@ -4,7 +4,7 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { bytesEqual, EMPTY_BYTES, toHex } from '../../src/base/bytes.js';
 import { KvDecisions } from '../../src/store/kv-decisions.js';
-import type { SharedMemory } from '../../src/store/memory-cap.js';
+import type { SharedMemory } from '../../src/store/reclaim/memory-cap.js';
 import type { PartitionStore } from '../../src/store/partition-store.js';
 import type { KvRequest } from '../../src/store/requests.js';
 import type { SegmentStore } from '../../src/store/segment-store.js';

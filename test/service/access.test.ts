@@ -1,7 +1,7 @@
 /** Who may do what, and what becomes of connections whose user changes. */
 import { describe, expect, test } from 'vitest';
-import { PasswordLogins } from '../../src/adapters/security/logins.js';
-import { hashPassword } from '../../src/adapters/security/passwords.js';
+import { PasswordLogins } from '../../src/security/logins.js';
+import { hashPassword } from '../../src/security/passwords.js';
 import { DcacheError } from '../../src/base/errors.js';
 import { NULL_LOGGER } from '../../src/base/log.js';
 import type { PasswordHash, Role, User } from '../../src/cluster/users.js';

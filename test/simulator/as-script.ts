@@ -1,6 +1,6 @@
 /** An operation as a script in Lua, which reads what is there, and then writes: whatever comes between the two would show in the history. */
-import { NodeScripts } from '../../src/adapters/redis/scripts/node-scripts.js';
-import { encodeProgram } from '../../src/adapters/redis/scripts/program.js';
+import { NodeScripts } from '../../src/redis/scripts/node-scripts.js';
+import { encodeProgram } from '../../src/redis/scripts/program.js';
 import { assert } from '../../src/base/assert.js';
 import { DcacheError } from '../../src/base/errors.js';
 import { NULL_LOGGER } from '../../src/base/log.js';

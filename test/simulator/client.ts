@@ -2,7 +2,7 @@
  * A client: one operation after the other, against one node until that does not answer. As the real one (src/client) it
  * tries again by itself what is definitely not done, and reads always. What it saw goes into the history.
  */
-import { FirstCluster } from '../../src/adapters/grpc/cluster-bond.js';
+import { FirstCluster } from '../../src/grpc/cluster-bond.js';
 import { assert } from '../../src/base/assert.js';
 import { asDcacheError, DcacheError } from '../../src/base/errors.js';
 import type { Prng } from '../../src/base/prng.js';

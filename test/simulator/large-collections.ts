@@ -2,7 +2,7 @@
  * Sorted sets of many buckets that grow, shrink, change their names and end in every way, by scripts. Each has its members twice, in pages and as fields,
  * all over its buckets: whoever reads one finds both alike, unless a part is missing, or one of an earlier set has come back (I26).
  */
-import { encodeProgram } from '../../src/adapters/redis/scripts/program.js';
+import { encodeProgram } from '../../src/redis/scripts/program.js';
 import { DcacheError } from '../../src/base/errors.js';
 import type { Prng } from '../../src/base/prng.js';
 import type { KvReply } from '../../src/store/requests.js';

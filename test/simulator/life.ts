@@ -15,7 +15,7 @@ import type { Founder, Speaker } from '../../src/cluster/speaker.js';
 import type { ClusterView } from '../../src/cluster/view.js';
 import { RpcServer, type KvPlane } from '../../src/actors/rpc-server.js';
 import { TopologyNews, topologyOf } from '../../src/service/topology.js';
-import type { MemoryRules } from '../../src/store/memory-cap.js';
+import type { MemoryRules } from '../../src/store/reclaim/memory-cap.js';
 import type { KvReply, KvRequest } from '../../src/store/requests.js';
 import { KeyWatch } from '../../src/store/watch/key-watch.js';
 import type { WallClock } from './clock.js';

@@ -4,7 +4,7 @@
  * itself, and to go on serving.
  */
 import type { Logger } from '../../src/base/log.js';
-import { NO_CAP } from '../../src/store/memory-cap.js';
+import { NO_CAP } from '../../src/store/reclaim/memory-cap.js';
 import type { Parameters } from './scenario/parameters.js';
 import type { Strike } from './scenario/fault-parameters.js';
 import { SimCluster } from './cluster.js';

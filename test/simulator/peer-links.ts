@@ -1,5 +1,5 @@
 /**
- * The PeerTransport of a simulated node. As the real one (adapters/grpc/peer-link.ts) it greets a peer before it sends, sends
+ * The PeerTransport of a simulated node. As the real one (grpc/peer-link.ts) it greets a peer before it sends, sends
  * from then on to that life of that peer only, and begins again when the connection breaks; unlike the real one it may
  * lose, double and reorder what it sends, which Raft has to bear.
  */

@@ -1,9 +1,9 @@
 /** raft mode in the simulator: every node has a replica of the store, fed by the log. */
 import { Compression } from '../../src/actors/compression/compression.js';
 import type { ControlRequests } from '../../src/actors/control/control-options.js';
-import { DataSide } from '../../src/actors/data/data-side.js';
-import { Router } from '../../src/actors/data/router.js';
-import { StateMachine } from '../../src/actors/data/state-machine.js';
+import { DataSide } from '../../src/actors/raft-mode/data-side.js';
+import { Router } from '../../src/actors/raft-mode/raft-router.js';
+import { StateMachine } from '../../src/actors/raft-mode/state-machine.js';
 import type { DataPlane } from '../../src/actors/data/data-plane.js';
 import type { ControlEvent } from '../../src/actors/control/events.js';
 import { ENTRY_KIND } from '../../src/base/entry-kind.js';
@@ -20,7 +20,7 @@ import type { KvStore } from '../../src/store/store.js';
 import { DictionaryCounts } from './dictionary-counts.js';
 import { RAFT_FAULTS } from './fault-counts.js';
 import type { Invariants } from './invariants.js';
-import { bondTo } from '../../src/adapters/grpc/cluster-bond.js';
+import { bondTo } from '../../src/grpc/cluster-bond.js';
 import { packedWith } from './packed-with.js';
 import { MISHAPS } from './mishap-kinds.js';
 import type { SimNode } from './node.js';

@@ -1,9 +1,9 @@
 /**
- * Client requests over the simulated network, with the outcomes that the real session (adapters/grpc/session-client.ts)
+ * Client requests over the simulated network, with the outcomes that the real session (grpc/session-client.ts)
  * tells: until a request has left it is definitely not done; from then on a broken connection leaves a write unknown. Both ends look
  * whether they are of one cluster, as those of a session do.
  */
-import type { ClusterBond } from '../../src/adapters/grpc/cluster-bond.js';
+import type { ClusterBond } from '../../src/grpc/cluster-bond.js';
 import type { Forwarder } from '../../src/actors/data/request-router.js';
 import { DcacheError } from '../../src/base/errors.js';
 import type { Prng } from '../../src/base/prng.js';

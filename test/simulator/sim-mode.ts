@@ -11,7 +11,7 @@ import type { DataPlane } from '../../src/actors/data/data-plane.js';
 import type { Prng } from '../../src/base/prng.js';
 import type { Heartbeat } from '../../src/cluster/heartbeat.js';
 import type { Speaker } from '../../src/cluster/speaker.js';
-import type { MemoryRules } from '../../src/store/memory-cap.js';
+import type { MemoryRules } from '../../src/store/reclaim/memory-cap.js';
 import type { PeerMessage } from '../../src/raft/messages.js';
 import type { KeyWatch } from '../../src/store/watch/key-watch.js';
 import type { WallClock } from './clock.js';

@@ -1,5 +1,5 @@
 /**
- * A snapshot on its way from node to node, piece by piece, as adapters/grpc/snapshot-stream.ts does it. When anything goes
+ * A snapshot on its way from node to node, piece by piece, as grpc/snapshot-stream.ts does it. When anything goes
  * wrong, the receiver throws away what it has.
  */
 import type { PeerHandler, SnapshotReceiver } from '../../src/actors/control/ports.js';

@@ -1,7 +1,7 @@
 /** Random requests to stores of raft mode, and what else happens to them: time, caps, snapshots. Few keys, so that they meet. */
 import fc from 'fast-check';
 import { ALL_DATABASES, keyIn } from '../../src/store/databases.js';
-import { POLICIES, type MemoryRules } from '../../src/store/memory-cap.js';
+import { POLICIES, type MemoryRules } from '../../src/store/reclaim/memory-cap.js';
 import {
   ALWAYS,
   FOREVER,

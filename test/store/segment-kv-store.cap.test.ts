@@ -1,6 +1,6 @@
 /** The memory cap of the store of raft mode: who is refused or evicted, and how long that takes. */
 import { describe, expect, test } from 'vitest';
-import type { EvictionPolicy } from '../../src/store/memory-cap.js';
+import type { EvictionPolicy } from '../../src/store/reclaim/memory-cap.js';
 import { ALWAYS } from '../../src/store/requests.js';
 import type { SegmentKvStore } from '../../src/store/segment-kv-store.js';
 import type { KvStore } from '../../src/store/store.js';

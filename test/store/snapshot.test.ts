@@ -4,7 +4,7 @@ import { DcacheError } from '../../src/base/errors.js';
 import { Prng } from '../../src/base/prng.js';
 import { accountOf } from '../../src/store/segment-kv-store.js';
 import { SipKeyHash } from '../../src/store/key-hash.js';
-import { POLICIES } from '../../src/store/memory-cap.js';
+import { POLICIES } from '../../src/store/reclaim/memory-cap.js';
 import type { SegmentStore } from '../../src/store/segment-store.js';
 import { SnapshotLoader, cutSnapshot } from '../../src/store/snapshot.js';
 import { hashOfStore } from '../../src/store/state-hash.js';

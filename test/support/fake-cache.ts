@@ -1,5 +1,5 @@
 /** The service of a node whose answers a test makes up, for the doors in front of it. */
-import { MetricsRecorder } from '../../src/adapters/metrics/recorder.js';
+import { MetricsRecorder } from '../../src/metrics/recorder.js';
 import type { ClusterAdmin } from '../../src/service/cluster-admin.js';
 import { NEWEST_CLUSTER_VERSION } from '../../src/cluster/cluster-version.js';
 import { RpcServer, type KvPlane } from '../../src/actors/rpc-server.js';

@@ -1,9 +1,9 @@
 /** The client port of a node whose answers a test makes up: the real gRPC server in front of a cache of the test's own. */
 import type { ScrubRun } from '../../src/actors/data/data-plane.js';
 import type { Topology } from '../../src/service/topology.js';
-import { ClientServer } from '../../src/adapters/grpc/client-server.js';
+import { ClientServer } from '../../src/grpc/client-server.js';
 import { DcacheError } from '../../src/base/errors.js';
-import { LargeValueBudgets } from '../../src/adapters/grpc/session-uploads.js';
+import { LargeValueBudgets } from '../../src/grpc/session-uploads.js';
 import { NULL_LOGGER } from '../../src/base/log.js';
 import type { KvReply, KvRequest } from '../../src/store/requests.js';
 import { FakeCache, NO_ADMIN } from './fake-cache.js';

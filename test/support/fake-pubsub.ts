@@ -1,6 +1,6 @@
 /** Channels and waits of a node that a test makes up: its setting is in force as soon as it is asked for. */
-import { PubSub, type PubSubParts } from '../../src/adapters/pubsub/pubsub.js';
-import { PLAIN } from '../../src/adapters/security/dialer.js';
+import { PubSub, type PubSubParts } from '../../src/links/pubsub/pubsub.js';
+import { PLAIN } from '../../src/security/dialer.js';
 import { NULL_LOGGER } from '../../src/base/log.js';
 import { KeyWatch } from '../../src/store/watch/key-watch.js';
 

@@ -1,13 +1,13 @@
 /** The Redis port of a node whose cache a test makes up. */
-import type { RedisNode } from '../../src/adapters/redis/redis-client.js';
-import type { SlotOwners } from '../../src/adapters/redis/slot-owners.js';
-import { NodeScripts } from '../../src/adapters/redis/scripts/node-scripts.js';
-import { RedisServer } from '../../src/adapters/redis/redis-server.js';
+import type { RedisNode } from '../../src/redis/redis-client.js';
+import type { SlotOwners } from '../../src/redis/slot-owners.js';
+import { NodeScripts } from '../../src/redis/scripts/node-scripts.js';
+import { RedisServer } from '../../src/redis/redis-server.js';
 import { NULL_LOGGER } from '../../src/base/log.js';
 import type { RpcServer } from '../../src/actors/rpc-server.js';
 import type { Access } from '../../src/service/access.js';
 import { KeyWatch } from '../../src/store/watch/key-watch.js';
-import { Tunings } from '../../src/adapters/redis/tunings.js';
+import { Tunings } from '../../src/redis/tunings.js';
 import { FakeCache } from './fake-cache.js';
 import { newPubSub } from './fake-pubsub.js';
 import { RedisSocket } from './redis-socket.js';

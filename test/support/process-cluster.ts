@@ -5,9 +5,9 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { fetchClusterReport } from '../../src/adapters/grpc/cluster-client.js';
-import { clientDialer, type ClientCredentials } from '../../src/adapters/security/client-dialer.js';
-import type { ClusterReport } from '../../src/service/cluster-report.js';
+import { fetchClusterReport } from '../../src/grpc/cluster-client.js';
+import { clientDialer, type ClientCredentials } from '../../src/security/client-dialer.js';
+import type { ClusterReport } from '../../src/reports/cluster-report.js';
 import { DcacheError } from '../../src/base/errors.js';
 import type { Mode } from '../../src/base/ids.js';
 import { Child, type ChildOptions } from './child.js';

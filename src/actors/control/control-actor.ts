@@ -15,7 +15,7 @@ import type { PeerMessage, SnapshotMessage } from '../../raft/messages.js';
 import type { NodeStatus } from '../../raft/status.js';
 import type { ActorContext } from '../runtime/actor.js';
 import type { Scheduler } from '../runtime/scheduler.js';
-import { Acquaintances } from './acquaintances.js';
+import { KnownPeers } from './known-peers.js';
 import { askRaft } from './ask-raft.js';
 import { ClusterIdentity } from './cluster-identity.js';
 import { ClusterState } from './cluster-state.js';
@@ -31,7 +31,7 @@ import type { ControlSender, JoinAnswer, PeerHandler, SnapshotReceiver } from '.
 import { RaftClock } from './raft-clock.js';
 import { SnapshotKeeper, type WrittenSnapshot } from './snapshot-keeper.js';
 import { type SnapshotSending, SnapshotTransfer } from './snapshot-transfer.js';
-import { ViewNews } from './view-news.js';
+import { ViewPublisher } from './view-publisher.js';
 
 export class ControlActor implements PeerHandler {
   private readonly options: ControlOptions;
@@ -47,12 +47,12 @@ export class ControlActor implements PeerHandler {
   private founding: Founding | undefined;
   /** From when it has one. */
   private participant: Participant | undefined;
-  private readonly acquaintances: Acquaintances;
+  private readonly knownPeers: KnownPeers;
   private readonly gate: PeerGate;
   private readonly peers: PeerBook;
   private readonly joinRequests: JoinRequests;
   private readonly traffic: SnapshotTransfer;
-  private readonly viewNews: ViewNews;
+  private readonly viewPublisher: ViewPublisher;
   private readonly clock: RaftClock;
   private disposed = false;
 
@@ -73,7 +73,7 @@ export class ControlActor implements PeerHandler {
       emit: (event) => this.outbox.emit(event),
       onChanged: () => this.onMembersChanged(),
     });
-    this.viewNews = new ViewNews({
+    this.viewPublisher = new ViewPublisher({
       identity: this.identity,
       state: this.state,
       founders: options.founders,
@@ -81,7 +81,7 @@ export class ControlActor implements PeerHandler {
       connected: () => parts.transport.connected(),
       emit: (view) => this.outbox.emit({ type: 'view', view }),
     });
-    this.acquaintances = new Acquaintances({
+    this.knownPeers = new KnownPeers({
       self: options.speaker,
       founders: options.founders,
       transport: parts.transport,
@@ -97,7 +97,7 @@ export class ControlActor implements PeerHandler {
       ticksUntilDue: () => this.participant?.ticksUntilDue ?? 1,
       onTicks: (count, isAwake) => this.onTicks(count, isAwake),
     });
-    this.gate = new PeerGate(this.state.members, this.acquaintances);
+    this.gate = new PeerGate(this.state.members, this.knownPeers);
     this.peers = new PeerBook(options.founders, this.state.members);
     this.joinRequests = new JoinRequests({ transport: parts.transport, leading: () => this.placed().leading() });
     this.traffic = new SnapshotTransfer({
@@ -300,7 +300,7 @@ export class ControlActor implements PeerHandler {
 
   onPeerUnreachable(raftId: number): void {
     this.participant?.onPeerUnreachable(raftId);
-    if (this.identity.clusterId !== undefined && this.peers.hasOtherAddresses) this.acquaintances.search();
+    if (this.identity.clusterId !== undefined && this.peers.hasOtherAddresses) this.knownPeers.search();
     this.emitView();
   }
 
@@ -359,7 +359,7 @@ export class ControlActor implements PeerHandler {
 
   private emitView(): void {
     const { participant } = this;
-    this.viewNews.tell(participant?.status(), participant?.hearsay, this.founding);
+    this.viewPublisher.tell(participant?.status(), participant?.hearsay, this.founding);
   }
 }
 

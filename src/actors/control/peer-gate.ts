@@ -2,7 +2,7 @@
  * Whom this node listens to. Beside what two speakers can tell of each other (cluster/speaker.ts) it knows who was removed
  * from the cluster, and who has taken part in founding it.
  *
- * A founder that does not know its cluster yet listens to members of a cluster only if it has found them itself (acquaintances.ts).
+ * A founder that does not know its cluster yet listens to members of a cluster only if it has found them itself (known-peers.ts).
  *
  * Who has taken part in founding closes the moment before there is a cluster id: a founder that votes and then loses its disk would find nobody
  * who belongs to a cluster, found again under the same raft id, and vote a second time in the same term. Those who have heard of
@@ -11,19 +11,19 @@
 import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import { type Founder, refuseSpeaker, sortedFounders, type Speaker } from '../../cluster/speaker.js';
-import type { Acquaintances } from './acquaintances.js';
+import type { KnownPeers } from './known-peers.js';
 import type { MemberTable } from './member-table.js';
 import type { PeerAddress } from './ports.js';
 
 export class PeerGate {
   private readonly members: MemberTable;
-  private readonly acquaintances: Pick<Acquaintances, 'includes'>;
+  private readonly knownPeers: Pick<KnownPeers, 'includes'>;
   /** Node ids that have spoken as founders. */
   private readonly founding = new Set<string>();
 
-  constructor(members: MemberTable, acquaintances: Pick<Acquaintances, 'includes'>) {
+  constructor(members: MemberTable, knownPeers: Pick<KnownPeers, 'includes'>) {
     this.members = members;
-    this.acquaintances = acquaintances;
+    this.knownPeers = knownPeers;
   }
 
   /** Throws the DcacheError that `other` is to be told when it is not listened to. */
@@ -40,7 +40,7 @@ export class PeerGate {
       this.founding.clear();
       return;
     }
-    const isStranger = other.clusterId !== '' && !this.acquaintances.includes(other);
+    const isStranger = other.clusterId !== '' && !this.knownPeers.includes(other);
     if (isStranger && self.raftId === 0) return; // it may ask, and is told that nobody has a place here
     if (isStranger) {
       throw new DcacheError(

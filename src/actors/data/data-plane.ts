@@ -10,7 +10,7 @@ import type { Caller, GetReply, GetRequest, KvRequest } from '../../store/reques
 import type { SegmentStore } from '../../store/segment-store.js';
 import type { PackedTotals } from '../compression/packed-writes.js';
 import type { ControlEvent } from '../control/events.js';
-import type { Holdable } from '../ecc/near-holds.js';
+import type { Holdable } from '../ecc/partition/near-holds.js';
 
 export interface DataPlane {
   /** @param request valid (store/requests.ts). @param forwarded it comes from another node, so it is answered here or not at all. */

@@ -6,7 +6,7 @@
  * does with its next reply: a plan is no reason to stop.
  */
 import type { Logger } from '../../base/log.js';
-import type { PartitionService } from './partition-service.js';
+import type { PartitionService } from './partition/partition-service.js';
 import type { Replica } from './replica.js';
 
 /** Several round trips between nodes that are busy. */

@@ -9,13 +9,13 @@ import { COLLECTIONS_CLUSTER_VERSION, FLUSH_CLUSTER_VERSION } from '../../cluste
 import type { DataMessage, GroupPort, ShardRequest } from '../../replication/messages.js';
 import { Recovery } from '../recovery.js';
 import { PacedClock } from '../runtime/scheduler.js';
-import { NearHolds } from './near-holds.js';
+import { NearHolds } from './partition/near-holds.js';
 import type { LedPartition, Replica } from './replica.js';
-import { Decisions } from './decisions.js';
+import { Decisions } from './partition/decisions.js';
 import type { GroupParts } from './group-parts.js';
 import { HandOver } from './hand-over.js';
 import type { MeteredPlace } from './load-meter.js';
-import { PartitionService } from './partition-service.js';
+import { PartitionService } from './partition/partition-service.js';
 import { ReadConfirmation } from './read-confirmation.js';
 
 export class LocalGroup implements GroupPort {

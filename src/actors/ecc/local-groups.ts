@@ -13,7 +13,7 @@ import { GroupSteps } from './group-steps.js';
 import { LocalGroup } from './local-group.js';
 import type { MeteredPlace } from './load-meter.js';
 import type { SegmentStore } from '../../store/segment-store.js';
-import type { PartitionService } from './partition-service.js';
+import type { PartitionService } from './partition/partition-service.js';
 import { RebuildScheduler } from '../recovery/rebuild-scheduler.js';
 import { newGroupReplica, type Replica } from './replica.js';
 import { Scrubber, type ScrubbedGroup } from '../recovery/scrubber.js';

@@ -10,15 +10,15 @@
  * could go on for long. If those whom a full node calls on get nothing free for a while, it tells everybody.
  */
 import type { NodeMemory } from '../../replication/node-memory.js';
-import { AFTER_ALL_OTHERS } from '../../store/lasting-segments.js';
-import type { PartitionUpkeep } from './partition-upkeep.js';
+import { AFTER_ALL_OTHERS } from '../../store/reclaim/lasting-segments.js';
+import type { PartitionUpkeep } from './partition/partition-upkeep.js';
 import type { LedPartition } from './replica.js';
 
 /** Partitions that one call works on, at most: a bound of the pause. */
 const MAX_STEPS = 6;
 /** A full node waits so long for those that it calls on, from the last time that parity came free. */
 const PATIENCE_MS = 500;
-/** Of what is written: so much may be dead and is not worth the moves (store/reclaim.ts). */
+/** Of what is written: so much may be dead and is not worth the moves (store/reclaim/reclaim.ts). */
 const USUAL_DEAD_SHARE = 1 / 8;
 
 /** What is seen here of a PartitionService. */

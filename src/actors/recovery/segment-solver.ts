@@ -11,7 +11,7 @@ import { hashBytes } from '../../store/byte-hash.js';
 import type { Haste } from './rebuild-scheduler.js';
 import type { ShardSet } from './shard-set.js';
 
-/** The codec, here or in other threads; adapters/codec-pool in a node. All memory of a job is shared memory. */
+/** The codec, here or in other threads; threads/codec-pool in a node. All memory of a job is shared memory. */
 export interface RebuildPool {
   /** Resolves with the checksum of the segment. Rejects with a DcacheError; the target is undefined then. */
   run(job: RebuildJob, haste: Haste): Promise<number>;

@@ -5,8 +5,8 @@
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import type { ClusterReport } from '../../service/cluster-report.js';
-import { fetchClusterReport } from '../../adapters/grpc/cluster-client.js';
+import type { ClusterReport } from '../../reports/cluster-report.js';
+import { fetchClusterReport } from '../../grpc/cluster-client.js';
 import { assertNever } from '../../base/assert.js';
 import { DcacheError, EXIT_RESTART } from '../../base/errors.js';
 import { committedIn, isWhole } from '../../cluster/redundancy.js';

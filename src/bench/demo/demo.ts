@@ -2,7 +2,7 @@
  * `dcache demo`: a cluster of its own loses two of five nodes and not one value. This is the story without its looks: what happens is told
  * through `DemoEvents`, what came of it is the result.
  */
-import type { ClusterReport } from '../../service/cluster-report.js';
+import type { ClusterReport } from '../../reports/cluster-report.js';
 import { DcacheError } from '../../base/errors.js';
 import { bufferCodec } from '../../client/codec.js';
 import { DcacheClient } from '../../client/client.js';

@@ -1,7 +1,7 @@
 /** Looks at the nodes of a cluster once in a while: processor time, memory, what the store holds, network. */
 import { execFile } from 'node:child_process';
 import { isLoopback, parseAddress } from '../../base/address.js';
-import type { ClusterReport, NodeReport } from '../../service/cluster-report.js';
+import type { ClusterReport, NodeReport } from '../../reports/cluster-report.js';
 import type { NodeSample, NodeSeries, ProcessSample } from '../report/run-report.js';
 import { cpuSecondsOf, residentBytesOf } from './proc.js';
 

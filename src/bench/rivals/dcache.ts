@@ -1,5 +1,5 @@
 /** dcache itself, as one of those that are compared. */
-import type { ClusterReport } from '../../service/cluster-report.js';
+import type { ClusterReport } from '../../reports/cluster-report.js';
 import { SpawnedCluster } from '../cluster/spawned-cluster.js';
 import { describeShape, toleratedFailures, type ClusterShape } from '../cluster/shape.js';
 import { DcacheConnection } from '../run/cache-connection.js';

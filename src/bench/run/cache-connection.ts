@@ -1,5 +1,5 @@
 /** What every system that is measured can be asked for, and dcache's answer to it. */
-import type { ClientCredentials } from '../../adapters/security/client-dialer.js';
+import type { ClientCredentials } from '../../security/client-dialer.js';
 import { bufferCodec } from '../../client/codec.js';
 import { DcacheClient } from '../../client/client.js';
 

@@ -1,5 +1,5 @@
 /** What a cluster holds for the entries of a benchmark, beside what it could not do without. */
-import type { ClusterReport } from '../../service/cluster-report.js';
+import type { ClusterReport } from '../../reports/cluster-report.js';
 import { residentBytesOf } from '../measure/proc.js';
 import type { MemoryFigures, TargetDescription } from '../report/run-report.js';
 import { KEY_BYTES } from '../workload/entries.js';

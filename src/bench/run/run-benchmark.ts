@@ -4,7 +4,7 @@
  */
 import { asDcacheError, DcacheError } from '../../base/errors.js';
 import { committedIn, isWhole } from '../../cluster/redundancy.js';
-import type { ClusterReport } from '../../service/cluster-report.js';
+import type { ClusterReport } from '../../reports/cluster-report.js';
 import { closedLoop, openLoop, type SendOne, type Span } from '../measure/load.js';
 import { NodeSampler } from '../measure/node-sampler.js';
 import { RunRecorder } from '../measure/run-recorder.js';

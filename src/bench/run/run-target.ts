@@ -1,8 +1,8 @@
 /** The cluster that a run is against: one that runs already, or one that is started for it. */
-import type { ClusterReport } from '../../service/cluster-report.js';
-import { fetchClusterReport } from '../../adapters/grpc/cluster-client.js';
-import { clientDialer, type ClientCredentials } from '../../adapters/security/client-dialer.js';
-import type { Dialer } from '../../adapters/security/dialer.js';
+import type { ClusterReport } from '../../reports/cluster-report.js';
+import { fetchClusterReport } from '../../grpc/cluster-client.js';
+import { clientDialer, type ClientCredentials } from '../../security/client-dialer.js';
+import type { Dialer } from '../../security/dialer.js';
 import { DcacheError } from '../../base/errors.js';
 import { LinkProxies } from '../cluster/link-proxies.js';
 import { SpawnedCluster } from '../cluster/spawned-cluster.js';

@@ -1,5 +1,5 @@
 /** Ctrl-C during a benchmark: what was started is stopped and removed, then the command ends. A second one ends at once. */
-import { STOP_SIGNALS } from '../../adapters/terminal.js';
+import { STOP_SIGNALS } from '../../system/terminal.js';
 import { DcacheError } from '../../base/errors.js';
 
 /** Runs `work`, whose signal is aborted with CANCELLED when this process is asked to stop. */

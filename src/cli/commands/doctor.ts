@@ -1,13 +1,13 @@
 import { Flags } from '@oclif/core';
 import { once } from 'node:events';
 import { get, type IncomingMessage } from 'node:http';
-import type { Dialer } from '../../adapters/security/dialer.js';
+import type { Dialer } from '../../security/dialer.js';
 import { parseAddress } from '../../base/address.js';
-import { fetchClusterReport, fetchNodeReport } from '../../adapters/grpc/cluster-client.js';
+import { fetchClusterReport, fetchNodeReport } from '../../grpc/cluster-client.js';
 import { DcacheError, EXIT_NEGATIVE, UnsafeAddress } from '../../base/errors.js';
 import { DEFAULT_PLACES } from '../../cluster/default-layout.js';
 import { resolveDataDir } from '../../node/data-dir.js';
-import { clientDialer, pemOf, type ClientCredentials } from '../../adapters/security/client-dialer.js';
+import { clientDialer, pemOf, type ClientCredentials } from '../../security/client-dialer.js';
 import { credentialsOf } from '../credentials.js';
 import { BaseCommand, connectionFlags, parseDuration, splitEndpoints } from '../base-command.js';
 import { checkCluster, type ClusterProbe } from '../doctor/cluster-checks.js';

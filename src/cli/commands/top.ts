@@ -1,7 +1,7 @@
 import { asDcacheError } from '../../base/errors.js';
-import { fetchActivity } from '../../adapters/grpc/cluster-client.js';
-import { FINDINGS_MS, overviewOf, type Overview } from '../../service/status/overview.js';
-import { WORDS } from '../../service/status/words.js';
+import { fetchActivity } from '../../grpc/cluster-client.js';
+import { FINDINGS_MS, overviewOf, type Overview } from '../../reports/status/overview.js';
+import { WORDS } from '../../reports/status/words.js';
 import { askCluster } from '../ask-cluster.js';
 import { BaseCommand, connectionFlags } from '../base-command.js';
 import { nobodyReads, roomForLines } from '../output.js';

@@ -2,7 +2,7 @@
 import { X509Certificate } from 'node:crypto';
 import { isIP } from 'node:net';
 import { checkServerIdentity, connect, type ConnectionOptions, type PeerCertificate } from 'node:tls';
-import { flawOf } from '../../adapters/security/certificate-flaws.js';
+import { flawOf } from '../../security/certificate-flaws.js';
 import { parseAddress } from '../../base/address.js';
 import { ok, problem, warning, type Finding } from './finding.js';
 

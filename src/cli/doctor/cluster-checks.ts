@@ -1,10 +1,10 @@
 /** What a client needs of a cluster: nodes that answer, enough of them, and clocks that agree. */
 import { PERSISTS } from '../../cluster/members.js';
-import type { ClusterReport, NodeReport } from '../../service/cluster-report.js';
+import type { ClusterReport, NodeReport } from '../../reports/cluster-report.js';
 import { parseAddress } from '../../base/address.js';
 import { asDcacheError, reasonOf, UnsafeAddress } from '../../base/errors.js';
 import { startCommand } from '../start-command.js';
-import { MORE_DISK, diskTroubles, summary } from '../../service/status/sentences.js';
+import { MORE_DISK, diskTroubles, summary } from '../../reports/status/sentences.js';
 import { checkCertificate, type ShownCertificate } from './certificate-checks.js';
 import { ok, problem, warning, type Finding } from './finding.js';
 

@@ -6,7 +6,7 @@ import { createRequire } from 'node:module';
 import { createServer } from 'node:net';
 import { dirname, resolve } from 'node:path';
 import { isSea } from 'node:sea';
-import { chooseKernel } from '../../adapters/codec-pool/xor-kernels.js';
+import { chooseKernel } from '../../threads/codec-pool/xor-kernels.js';
 import { parseAddress } from '../../base/address.js';
 import { place } from '../../cluster/default-layout.js';
 import { presentBytes } from '../../base/amounts.js';

@@ -1,13 +1,13 @@
 /** `cluster recover --accept-data-loss`: says what will be lost, asks, and declares it. */
 import { createInterface } from 'node:readline/promises';
-import { acceptLosses, fetchLosses } from '../../adapters/grpc/cluster-client.js';
+import { acceptLosses, fetchLosses } from '../../grpc/cluster-client.js';
 import { asDcacheError, DcacheError } from '../../base/errors.js';
 import type { GroupLossReport } from '../../cluster/loss-report.js';
 import type { MapReport } from '../../cluster/map-report.js';
 import { recoveryState } from '../../recovery/recovery-state.js';
-import type { ClusterReport } from '../../service/cluster-report.js';
-import { explain, toBeginEmpty } from '../../service/status/explanation.js';
-import { summary } from '../../service/status/sentences.js';
+import type { ClusterReport } from '../../reports/cluster-report.js';
+import { explain, toBeginEmpty } from '../../reports/status/explanation.js';
+import { summary } from '../../reports/status/sentences.js';
 import { askCluster } from '../ask-cluster.js';
 import type { Connection } from '../base-command.js';
 import { fetchReport } from '../report-source.js';

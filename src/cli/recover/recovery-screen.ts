@@ -5,7 +5,7 @@ import {
   describeProgress,
   type ProgressEvent,
   type RecoveryEvent,
-} from '../../service/status/recovery-events.js';
+} from '../../reports/status/recovery-events.js';
 
 /** Without bars: between two lines about the same stage of a node. */
 const LINE_MS = 5_000;

@@ -2,14 +2,14 @@
  * The state of `cluster recover`: looks at one status report after the other and says what is new in it, and whether the watch is
  * over. Pure: time is an argument.
  */
-import type { ClusterReport } from '../../service/cluster-report.js';
+import type { ClusterReport } from '../../reports/cluster-report.js';
 import { DcacheError } from '../../base/errors.js';
 import { committedIn, hasVote } from '../../cluster/redundancy.js';
 import { recoveryState, type EntryGoal, type RecoveringNode } from '../../recovery/recovery-state.js';
-import { lostGroups, tellsOfLoss } from '../../service/status/cluster-state.js';
+import { lostGroups, tellsOfLoss } from '../../reports/status/cluster-state.js';
 import { startCommand } from '../start-command.js';
-import { explain, type Explanation } from '../../service/status/explanation.js';
-import { progressEvent, type RecoveryEvent } from '../../service/status/recovery-events.js';
+import { explain, type Explanation } from '../../reports/status/explanation.js';
+import { progressEvent, type RecoveryEvent } from '../../reports/status/recovery-events.js';
 
 /**
  * `whole`: all that is watched has everything. `loss`: the same, but a declared loss has not been acknowledged; or a group is lost, and

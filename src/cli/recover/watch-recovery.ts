@@ -1,7 +1,7 @@
 /** `cluster recover`: looks at a cluster again and again until all that is watched is whole, or the time is over. */
-import type { ClusterReport } from '../../service/cluster-report.js';
+import type { ClusterReport } from '../../reports/cluster-report.js';
 import { DcacheError } from '../../base/errors.js';
-import type { RecoveryEvent } from '../../service/status/recovery-events.js';
+import type { RecoveryEvent } from '../../reports/status/recovery-events.js';
 import { RecoveryWatch } from './recovery-watch.js';
 
 const POLL_MS = 250;

@@ -3,9 +3,9 @@
  * left to the usual way of a request, with its tries and errors: so nothing here fails.
  */
 import { isUtf8 } from 'node:buffer';
-import { NearLink } from '../../adapters/near/near-link.js';
-import { clearTimeout, nowMs, setImmediate, setTimeout } from '../../adapters/real-timers.js';
-import type { Dialer } from '../../adapters/security/dialer.js';
+import { NearLink } from '../../links/near/near-link.js';
+import { clearTimeout, nowMs, setImmediate, setTimeout } from '../../system/real-timers.js';
+import type { Dialer } from '../../security/dialer.js';
 import { PROMISE_MS } from '../../service/near/messages.js';
 import { isWrite, type KvRequest } from '../../store/requests.js';
 import type { Key } from '../options.js';

@@ -1,7 +1,7 @@
 /** The reads of a client that has a near cache: from a copy, else from the primary with a promise, else as any request. */
-import { onAbort } from '../../adapters/abort-listeners.js';
-import { clearTimeout, nowMs, setTimeout } from '../../adapters/real-timers.js';
-import type { Dialer } from '../../adapters/security/dialer.js';
+import { onAbort } from '../../system/abort-listeners.js';
+import { clearTimeout, nowMs, setTimeout } from '../../system/real-timers.js';
+import type { Dialer } from '../../security/dialer.js';
 import type { Found } from '../../service/near/messages.js';
 import { checkCallOptions } from '../option-names.js';
 import { type CallOptions, checkTimeout, encodeKey, type Key } from '../options.js';

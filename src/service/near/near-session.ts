@@ -2,7 +2,7 @@
  * One near cache as a node knows it, for as long as its link stands and what it was promised lasts (docs/replication.md, I30). Only what can be
  * read at once is answered here, so that the answer, its promise and later recalls leave in the order in which they were decided.
  */
-import type { Holdable, Holder, NearHolds } from '../../actors/ecc/near-holds.js';
+import type { Holdable, Holder, NearHolds } from '../../actors/ecc/partition/near-holds.js';
 import type { Scheduler } from '../../actors/runtime/scheduler.js';
 import { assertNever } from '../../base/assert.js';
 import type { Counter, Metrics } from '../../base/metrics.js';

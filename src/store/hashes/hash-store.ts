@@ -11,11 +11,11 @@ import { type Collection, collectionNumber } from '../collection.js';
 import { HEAD_VALUE_BYTES } from '../fragments.js';
 import type { Location, SegmentLayout } from '../layout.js';
 import type { LocationCommands } from '../location-commands.js';
-import type { MemoryCap } from '../memory-cap.js';
+import type { MemoryCap } from '../reclaim/memory-cap.js';
 import type { PartitionStore } from '../partition-store.js';
 import type { Placement } from '../placement.js';
 import { RECORD_BUCKET, RECORD_HASH, RECORD_HASH_HEAD, recordBytes, RecordRefs, RecordView } from '../record.js';
-import type { Room } from '../room.js';
+import type { Room } from '../reclaim/making-room.js';
 import type { Values } from '../values.js';
 import {
   BucketRecords,

@@ -8,7 +8,7 @@ import { STANDARD_LAYOUT } from '../../../src/store/layout.js';
 import { ALWAYS, FOREVER, type KvRequest } from '../../../src/store/requests.js';
 import { SlabPool } from '../../../src/store/slab-pool.js';
 import { newMap } from '../../cluster/some-maps.js';
-import { FakePartition } from './fake-partition.js';
+import { FakePartition } from './partition/fake-partition.js';
 import { type Outcome, VirtualNodes } from './virtual-nodes.js';
 
 const MIB = 1024 * 1024;

@@ -5,7 +5,7 @@
 import { afterEach, describe, expect, test } from 'vitest';
 import { DcacheError } from '../../../src/base/errors.js';
 import { Prng } from '../../../src/base/prng.js';
-import { NO_CAP, type MemoryRules } from '../../../src/store/memory-cap.js';
+import { NO_CAP, type MemoryRules } from '../../../src/store/reclaim/memory-cap.js';
 import { ALWAYS, FOREVER, type KvRequest, type Lifetime } from '../../../src/store/requests.js';
 import { applyMapCommand } from '../../../src/cluster/apply-map-command.js';
 import type { GroupMember } from '../../../src/cluster/cluster-map.js';

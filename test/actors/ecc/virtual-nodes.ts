@@ -22,7 +22,7 @@ import { ErasureCodec } from '../../../src/erasure/erasure-codec.js';
 import { loopKernel } from '../../../src/erasure/xor-kernel.js';
 import { runRebuild } from '../../../src/recovery/rebuild-plan.js';
 import type { DataMessage } from '../../../src/replication/messages.js';
-import { NO_CAP, type MemoryRules } from '../../../src/store/memory-cap.js';
+import { NO_CAP, type MemoryRules } from '../../../src/store/reclaim/memory-cap.js';
 import type { Caller, KvReply, KvRequest } from '../../../src/store/requests.js';
 import { life } from '../../cluster/some-maps.js';
 import { CLUSTER, member } from '../../cluster/some-members.js';

@@ -3,7 +3,7 @@
  * gets, one after the other, on two keys of the measured partition, while others keep the cluster busy. The get is of a key that nobody writes:
  * one that looks at an uncommitted write has to wait for it.
  */
-import type { ClusterReport } from '../../../src/service/cluster-report.js';
+import type { ClusterReport } from '../../../src/reports/cluster-report.js';
 import { isWhole } from '../../../src/cluster/redundancy.js';
 import { median } from '../../../src/bench/measure/statistics.js';
 import { partitionOfSlot, slotOf } from '../../../src/cluster/slots.js';

@@ -1,9 +1,9 @@
 /** Adds nodes to a running cluster, as `dcache cluster add` does, and watches places move until they rest. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { addNode, fetchMap } from '../../../src/adapters/grpc/cluster-client.js';
+import { addNode, fetchMap } from '../../../src/grpc/cluster-client.js';
 import type { MapReport } from '../../../src/cluster/map-report.js';
 import { isWhole } from '../../../src/cluster/redundancy.js';
-import type { ClusterReport } from '../../../src/service/cluster-report.js';
+import type { ClusterReport } from '../../../src/reports/cluster-report.js';
 import type { ProcessCluster } from '../../support/process-cluster.js';
 
 /** One node is asked for the map, which costs it a millisecond. */

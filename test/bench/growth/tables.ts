@@ -1,7 +1,7 @@
 /** What a cluster that grows is like, for people. */
 import { plainTable } from '../../../src/cli/tables.js';
 import { presentBytes } from '../../../src/base/amounts.js';
-import type { ClusterReport } from '../../../src/service/cluster-report.js';
+import type { ClusterReport } from '../../../src/reports/cluster-report.js';
 import type { Taken } from './capacity.js';
 import { placesOf } from './grow.js';
 import type { PhaseFigures } from './steady-load.js';

@@ -1,6 +1,6 @@
 /** Five nodes of RS(3,2) are killed at the same moment while 32 writers work, and started again: what is missing of what was acknowledged. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { setPersist } from '../../../src/adapters/grpc/cluster-client.js';
+import { setPersist } from '../../../src/grpc/cluster-client.js';
 import { inBatches } from '../../../src/bench/run/requests.js';
 import { plainTable } from '../../../src/cli/tables.js';
 import { isWhole } from '../../../src/cluster/redundancy.js';

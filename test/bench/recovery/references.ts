@@ -1,6 +1,6 @@
 /** What recovery is measured against, on the same machine in the same run: the codec and a data link, each alone on one thread. */
-import { chooseKernel } from '../../../src/adapters/codec-pool/xor-kernels.js';
-import { openDataLinks } from '../../../src/adapters/data-link/data-links.js';
+import { chooseKernel } from '../../../src/threads/codec-pool/xor-kernels.js';
+import { openDataLinks } from '../../../src/links/data/data-links.js';
 import { isIncarnation, isNodeId } from '../../../src/base/ids.js';
 import { NULL_LOGGER } from '../../../src/base/log.js';
 import { NULL_METRICS } from '../../../src/base/metrics.js';

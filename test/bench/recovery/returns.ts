@@ -1,5 +1,5 @@
 /** A node leaves and comes back, under load or not, and what that takes: told by the cluster's own reports and counters. */
-import type { ClusterReport } from '../../../src/service/cluster-report.js';
+import type { ClusterReport } from '../../../src/reports/cluster-report.js';
 import { isWhole } from '../../../src/cluster/redundancy.js';
 import { asDcacheError } from '../../../src/base/errors.js';
 import { cpuSecondsOf } from '../../../src/bench/measure/proc.js';

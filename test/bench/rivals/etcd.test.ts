@@ -1,6 +1,6 @@
 import { createServer } from 'node:net';
 import { afterEach, expect, test, vi } from 'vitest';
-import { waitUntilReady } from '../../../src/adapters/grpc/channel.js';
+import { waitUntilReady } from '../../../src/grpc/channel.js';
 import { openEtcdChannel } from '../../../src/bench/rivals/etcd.js';
 import { FakeNode, mapAnswers } from '../../support/fake-node.js';
 

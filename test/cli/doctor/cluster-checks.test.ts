@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { UnsafeAddress } from '../../../src/base/errors.js';
 import { describe, expect, test } from 'vitest';
-import type { ClusterReport, NodeReport } from '../../../src/service/cluster-report.js';
+import type { ClusterReport, NodeReport } from '../../../src/reports/cluster-report.js';
 import { DcacheError } from '../../../src/base/errors.js';
 import { checkCluster, type ClusterProbe } from '../../../src/cli/doctor/cluster-checks.js';
 import { presentFindings } from '../../../src/cli/doctor/finding.js';

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import type { NodeReport } from '../../../src/service/cluster-report.js';
-import { describeEvent, type RecoveryEvent } from '../../../src/service/status/recovery-events.js';
+import type { NodeReport } from '../../../src/reports/cluster-report.js';
+import { describeEvent, type RecoveryEvent } from '../../../src/reports/status/recovery-events.js';
 import { RecoveryWatch } from '../../../src/cli/recover/recovery-watch.js';
 import { applyAll, life, newMap } from '../../cluster/some-maps.js';
 import { clusterOf, DOWN, eccOf, transferTo } from '../some-reports.js';

@@ -1,7 +1,7 @@
 /** A near cache and the table of a primary, message by message on virtual time (docs/replication.md, I30). */
 import { beforeEach, expect, test } from 'vitest';
-import { NearHolds, type NearRules } from '../../../src/actors/ecc/near-holds.js';
-import { messagesIn, type NearCodec, TO_HOLDER, TO_NODE } from '../../../src/adapters/near/near-codec.js';
+import { NearHolds, type NearRules } from '../../../src/actors/ecc/partition/near-holds.js';
+import { messagesIn, type NearCodec, TO_HOLDER, TO_NODE } from '../../../src/links/near/near-codec.js';
 import { ByteWriter } from '../../../src/base/byte-writer.js';
 import { NULL_METRICS } from '../../../src/base/metrics.js';
 import { Copies } from '../../../src/client/near/copies.js';

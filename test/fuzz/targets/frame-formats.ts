@@ -2,13 +2,8 @@
 import assert from 'node:assert/strict';
 import { crc32 } from 'node:zlib';
 import fc from 'fast-check';
-import {
-  FRAME_HEADER_BYTES,
-  LinkFault,
-  PAYLOAD_UNIT_BYTES,
-  emptyFrame,
-} from '../../../src/adapters/data-link/frame.js';
-import { FrameReader } from '../../../src/adapters/data-link/connection.js';
+import { FRAME_HEADER_BYTES, LinkFault, PAYLOAD_UNIT_BYTES, emptyFrame } from '../../../src/links/data/frame.js';
+import { FrameReader } from '../../../src/links/data/connection.js';
 import {
   greetingFrame,
   guestGreetingFrame,
@@ -16,38 +11,38 @@ import {
   readGuestGreeting,
   readRefusal,
   refusalFrame,
-} from '../../../src/adapters/data-link/greeting.js';
+} from '../../../src/links/data/greeting.js';
 import {
   messagesIn as nearMessagesIn,
   type NearCodec,
   TO_HOLDER,
   TO_NODE,
-} from '../../../src/adapters/near/near-codec.js';
+} from '../../../src/links/near/near-codec.js';
 import {
   type Answer,
   answersIn as channelAnswersIn,
   Batch,
   type Question,
   questionsIn,
-} from '../../../src/adapters/pubsub/questions.js';
-import { framesOf, MAX_PAYLOAD_BYTES, messagesIn, sized } from '../../../src/adapters/data-link/message-frames.js';
+} from '../../../src/links/pubsub/questions.js';
+import { framesOf, MAX_PAYLOAD_BYTES, messagesIn, sized } from '../../../src/links/data/message-frames.js';
 import {
   answersIn,
   FrameWriter,
   requestsIn,
   type AskedRequest,
   type GivenAnswer,
-} from '../../../src/adapters/forwarding/kv-frames.js';
-import { decodeFrame, encodeFrame } from '../../../src/adapters/lmdb/journal-frame.js';
-import { encodeEntry, entryKey } from '../../../src/adapters/lmdb/records.js';
+} from '../../../src/links/forwarding/kv-frames.js';
+import { decodeFrame, encodeFrame } from '../../../src/disk/lmdb/journal-frame.js';
+import { encodeEntry, entryKey } from '../../../src/disk/lmdb/records.js';
 import { ByteWriter } from '../../../src/base/byte-writer.js';
 import { concatBytes } from '../../../src/base/bytes.js';
 import { crc32c } from '../../../src/base/crc32c.js';
 import { life, node, someHeartbeat } from '../../cluster/some-maps.js';
-import { controlFrameIn, ControlFrames } from '../../../src/adapters/grpc/control-link.js';
+import { controlFrameIn, ControlFrames } from '../../../src/grpc/control-link.js';
 import { MalformedBytes } from '../../../src/base/byte-reader.js';
 import type { PeerMessage } from '../../../src/raft/messages.js';
-import { someAnswer, someAskedRequest } from '../../adapters/forwarding/some-answers.js';
+import { someAnswer, someAskedRequest } from '../../links/forwarding/some-answers.js';
 import { CLUSTER } from '../../cluster/some-members.js';
 import { entriesOf } from '../../raft/raft-log-contract.js';
 import { ANY_DATA_MESSAGE } from '../../support/data-message-arbitraries.js';

@@ -1,13 +1,13 @@
 /** Every message of the gRPC services, and what stands behind them: requests, replies, speakers, answers to joins. */
 import assert from 'node:assert/strict';
 import fc from 'fast-check';
-import { ClusterDefinition } from '../../../src/adapters/grpc/generated/dcache/v1/cluster.js';
-import { KvDefinition, KvReply, KvRequest, SessionRequest, SessionResponse } from '../../../src/adapters/grpc/generated/dcache/v1/kv.js'; // prettier-ignore
-import { JoinResponse, RaftDefinition, Speaker } from '../../../src/adapters/grpc/generated/dcache/v1/raft.js';
-import { readReply, writeReply } from '../../../src/adapters/grpc/kv-replies.js';
-import { readRequest, writeRequest } from '../../../src/adapters/grpc/kv-requests.js';
-import { readJoinAnswer, readSpeaker, senderOf } from '../../../src/adapters/grpc/peer-messages.js';
-import { decodeRequest } from '../../../src/adapters/grpc/service-definition.js';
+import { ClusterDefinition } from '../../../src/grpc/generated/dcache/v1/cluster.js';
+import { KvDefinition, KvReply, KvRequest, SessionRequest, SessionResponse } from '../../../src/grpc/generated/dcache/v1/kv.js'; // prettier-ignore
+import { JoinResponse, RaftDefinition, Speaker } from '../../../src/grpc/generated/dcache/v1/raft.js';
+import { readReply, writeReply } from '../../../src/grpc/kv-replies.js';
+import { readRequest, writeRequest } from '../../../src/grpc/kv-requests.js';
+import { readJoinAnswer, readSpeaker, senderOf } from '../../../src/grpc/peer-messages.js';
+import { decodeRequest } from '../../../src/grpc/service-definition.js';
 import { ByteWriter } from '../../../src/base/byte-writer.js';
 import { DcacheError } from '../../../src/base/errors.js';
 import { speaker } from '../../cluster/some-members.js';

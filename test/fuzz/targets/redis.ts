@@ -2,19 +2,19 @@
 import assert from 'node:assert/strict';
 import fc from 'fast-check';
 import { formatDecimal, parseDecimal } from '../../../src/store/number-values.js';
-import { literalPrefix, matchesGlob } from '../../../src/adapters/redis/glob.js';
-import { ProtocolError, RequestParser, splitWords } from '../../../src/adapters/redis/request-parser.js';
+import { literalPrefix, matchesGlob } from '../../../src/redis/glob.js';
+import { ProtocolError, RequestParser, splitWords } from '../../../src/redis/request-parser.js';
 import {
   type CommandList,
   decodeProgram,
   encodeCommands,
   encodeProgram,
   type Program,
-} from '../../../src/adapters/redis/scripts/program.js';
-import type { Protocol } from '../../../src/adapters/redis/replies.js';
+} from '../../../src/redis/scripts/program.js';
+import type { Protocol } from '../../../src/redis/replies.js';
 import { concatBytes } from '../../../src/base/bytes.js';
-import { EmptyCache } from '../../adapters/redis/scripts/empty-cache.js';
-import { SOME_SCRIPTS } from '../../adapters/redis/scripts/some-scripts.js';
+import { EmptyCache } from '../../redis/scripts/empty-cache.js';
+import { SOME_SCRIPTS } from '../../redis/scripts/some-scripts.js';
 import { request } from '../../support/redis-socket.js';
 import type { Target } from '../target.js';
 import { formatTarget, textTarget } from './formats.js';

@@ -1,7 +1,7 @@
 /** What the data side reads: entries of both modes' logs, snapshots, cursors, and the records of the data folder. */
 import assert from 'node:assert/strict';
 import fc from 'fast-check';
-import * as records from '../../../src/adapters/lmdb/records.js';
+import * as records from '../../../src/disk/lmdb/records.js';
 import { MalformedBytes } from '../../../src/base/byte-reader.js';
 import { concatBytes } from '../../../src/base/bytes.js';
 import { crc32c } from '../../../src/base/crc32c.js';

@@ -3,7 +3,7 @@
  * goes the answer to the greeting. While the network lets nothing through they wait, as retransmission has it, until the
  * connection is given up.
  */
-import { refuseGreeting, type Greeting } from '../../../src/adapters/data-link/greeting.js';
+import { refuseGreeting, type Greeting } from '../../../src/links/data/greeting.js';
 import type { GroupMember } from '../../../src/cluster/cluster-map.js';
 import type { DataMessage } from '../../../src/replication/messages.js';
 import type { DataNet } from './data-net.js';

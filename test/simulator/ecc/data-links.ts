@@ -9,7 +9,7 @@
  */
 import { copyOfBulk } from '../../support/copy-of-bulk.js';
 import type { DataLinkHandler, DataLinks, DataPeer } from '../../../src/actors/ecc/ports.js';
-import type { LinkSelf } from '../../../src/adapters/data-link/greeting.js';
+import type { LinkSelf } from '../../../src/links/data/greeting.js';
 import { ByteReader } from '../../../src/base/byte-reader.js';
 import { ByteWriter } from '../../../src/base/byte-writer.js';
 import type { Incarnation, NodeId } from '../../../src/base/ids.js';

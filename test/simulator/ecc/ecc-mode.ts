@@ -1,5 +1,5 @@
 /** ecc mode in the simulator: data links, data sides, and the checkers that look at them after every event. */
-import { chooseKernel } from '../../../src/adapters/codec-pool/xor-kernels.js';
+import { chooseKernel } from '../../../src/threads/codec-pool/xor-kernels.js';
 import type { ControlEvent } from '../../../src/actors/control/events.js';
 import type { Prng } from '../../../src/base/prng.js';
 import { sameMember, type ClusterMap, type Group, type GroupMember } from '../../../src/cluster/cluster-map.js';

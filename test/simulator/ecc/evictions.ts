@@ -4,7 +4,7 @@
  * waits for that (I7), and whoever has found it there was before it in the log. So an evicted value must not be read again, nor may any
  * key be missing that was neither deleted nor evicted.
  *
- * A large value may end piece by piece (store/expirer.ts): it is missing from the first piece on, and what ends with the others may be
+ * A large value may end piece by piece (store/reclaim/expirer.ts): it is missing from the first piece on, and what ends with the others may be
  * nothing. To the history, the key is missing or as it was, from each of them on. A hash ends at once, with its first record.
  */
 import { visitEntry } from '../../../src/replication/entry-codec.js';

@@ -10,7 +10,7 @@ import type { ErasureCodec } from '../../../src/erasure/erasure-codec.js';
 import type { GroupImage } from '../../../src/replication/group-image.js';
 import type { ReadImage } from '../../../src/replication/image-codec.js';
 import type { ReadJournal, ReplayParts } from '../../../src/replication/journal-replay.js';
-import type { MemoryRules } from '../../../src/store/memory-cap.js';
+import type { MemoryRules } from '../../../src/store/reclaim/memory-cap.js';
 import { SlabPool } from '../../../src/store/slab-pool.js';
 import { fileOf } from '../../support/images.js';
 import { MemoryDisk, ValueFiles } from '../../support/memory-disk.js';

@@ -46,7 +46,7 @@ export const ECC_MUTATIONS = [
     name: 'flush-over-before-all-is-cleared',
     world: 'group',
     breaks: 'I23: a flush is over when no record is left that it has ended',
-    file: 'src/store/expirer.ts',
+    file: 'src/store/reclaim/expirer.ts',
     find: 'if (!hasFlushed && this.store.liveFrom > 0) this.store.flush(0);',
     put: 'if (this.store.liveFrom > 0) this.store.flush(0);',
   },
@@ -61,7 +61,7 @@ export const ECC_MUTATIONS = [
   {
     name: 'script-on-an-old-copy',
     breaks: 'what a script has done is carried out in the turn in which it has read its keys',
-    file: 'src/actors/ecc/partition-scripts.ts',
+    file: 'src/actors/ecc/partition/partition-scripts.ts',
     find: 'this.carryOutScript(pending, write, done, nowMs);',
     put: `this.parts.scheduler.after(5, () => {
       if (this.service.hasEnded || !this.parts.primary.serving) this.parts.giveBack(pending);
@@ -120,14 +120,14 @@ export const ECC_MUTATIONS = [
   {
     name: 'read-after-the-lease',
     breaks: 'I4(e): an answer without a command of its own needs the lease',
-    file: 'src/actors/ecc/partition-service.ts',
+    file: 'src/actors/ecc/partition/partition-service.ts',
     find: 'if (!primary.serving || (needsLease && !lease.isHeld)) {',
     put: 'void needsLease; void lease; if (!primary.serving) {',
   },
   {
     name: 'read-without-confirmation',
     breaks: 'I13: a read is answered when every other member knows no later epoch, where clocks may stand still',
-    file: 'src/actors/ecc/partition-service.ts',
+    file: 'src/actors/ecc/partition/partition-service.ts',
     find: '} else if (needsLease && !isConfirmed && this.parts.confirmation !== undefined) {',
     put: '} else if (isConfirmed && pending.restsOn < 0 && this.parts.confirmation !== undefined) {',
   },
@@ -280,14 +280,14 @@ export const ECC_MUTATIONS = [
   {
     name: 'cleaning-moves-what-has-ended',
     breaks: 'I1: a move never overtakes a newer write',
-    file: 'src/store/cleaner.ts',
+    file: 'src/store/reclaim/cleaner.ts',
     find: 'if (victim.isLive(offset)) {',
     put: 'if (victim.isLive(offset) || (view.version % 7 === 0 && view.number === 0)) {',
   },
   {
     name: 'cleaning-moves-half-a-segment',
     breaks: 'cleaning moves every live record before it releases a segment',
-    file: 'src/store/cleaner.ts',
+    file: 'src/store/reclaim/cleaner.ts',
     find: 'while (victim.liveBytes > 0) {',
     put: 'while (victim.liveBytes > victim.length / 2) {',
   },
@@ -303,7 +303,7 @@ export const ECC_MUTATIONS = [
     name: 'expired-and-not-removed',
     rare: true,
     breaks: 'I2: a miss is answered once the removal is committed',
-    file: 'src/actors/ecc/general-way.ts',
+    file: 'src/actors/ecc/partition/general-way.ts',
     find: 'const index = isOver ? this.service.change(() => decisions.removeIfOver(request, nowMs)).index : 0;',
     put: 'const index = isOver ? 0 : 0;',
   },
@@ -410,7 +410,7 @@ export const ECC_MUTATIONS = [
   {
     name: 'data-link-to-another-cluster',
     breaks: 'data links connect nodes of one cluster',
-    file: 'src/adapters/data-link/greeting.ts',
+    file: 'src/links/data/greeting.ts',
     find: 'if (other.clusterId !== clusterId) {',
     put: "if (other.clusterId === 'another') {",
   },
@@ -442,11 +442,11 @@ export const ECC_MUTATIONS = [
   },
   {
     // A link has to stall just when the last old value is replaced, and for as long as it takes to drop the dictionary; then the primary has to go.
-    // test/actors/ecc/partition-upkeep.test.ts has it.
+    // test/actors/ecc/partition/partition-upkeep.test.ts has it.
     name: 'dictionary-dropped-before-the-last-use-is-gone-everywhere',
     rare: true,
     breaks: 'I21: a primary is through when what has replaced the old values is committed',
-    file: 'src/actors/ecc/partition-upkeep.ts',
+    file: 'src/actors/ecc/partition/partition-upkeep.ts',
     find: 'this.parts.primary.durableIndex >= this.lookedThroughIndex ?',
     put: 'this.lookedThroughIndex >= 0 ?',
   },
@@ -495,7 +495,7 @@ export const ECC_MUTATIONS = [
   {
     name: 'remains-never-cleared',
     breaks: 'I26: the next primary clears what is left of a collection',
-    file: 'src/store/expirer.ts',
+    file: 'src/store/reclaim/expirer.ts',
     find: 'this.remains.note(this.store.tagOf(view), view);',
     put: '',
   },

@@ -120,14 +120,14 @@ export const MUTATIONS = [
   {
     name: 'read-before-applied',
     breaks: 'a read is answered when the store has applied the index that the leader named',
-    file: 'src/actors/data/read-path.ts',
+    file: 'src/actors/raft-mode/read-path.ts',
     find: 'this.waiting[0].index <= appliedIndex',
     put: 'this.waiting[0].index <= appliedIndex + 2',
   },
   {
     name: 'follower-answers-reads-itself',
     breaks: 'a follower asks the leader how far it must have got',
-    file: 'src/actors/data/router.ts',
+    file: 'src/actors/raft-mode/raft-router.ts',
     find: 'this.reads.add(pending as PendingRead);',
     put: "if (this.view.role === 'follower') { this.answer(pending as PendingRead); return; } this.reads.add(pending as PendingRead);",
   },
@@ -148,7 +148,7 @@ export const MUTATIONS = [
   {
     name: 'unknown-write-sent-again',
     breaks: 'a write of unknown outcome is not sent again',
-    file: 'src/actors/data/router.ts',
+    file: 'src/actors/raft-mode/raft-router.ts',
     find: "if (failure.code !== 'NO_LEADER' &&",
     put: "if (failure.code !== 'NO_LEADER' && failure.code !== 'OUTCOME_UNKNOWN' &&",
   },
@@ -162,14 +162,14 @@ export const MUTATIONS = [
   {
     name: 'misses-of-an-earlier-term',
     breaks: 'I14: a leader knows no misses of earlier terms',
-    file: 'src/actors/data/write-path.ts',
+    file: 'src/actors/raft-mode/write-path.ts',
     find: 'if (term !== this.noted.era) this.noted = new NotedMisses(term);',
     put: 'void term;',
   },
   {
     name: 'answer-by-index-alone',
     breaks: 'a proposal is done only if the entry applied at its index has its term',
-    file: 'src/actors/data/write-path.ts',
+    file: 'src/actors/raft-mode/write-path.ts',
     find: 'if (entry.term !== term || reply === undefined)',
     put: 'if (reply === undefined)',
   },
@@ -208,7 +208,7 @@ export const MUTATIONS = [
   {
     name: 'expiry-by-own-clock',
     breaks: 'what an entry does follows from the entry alone',
-    file: 'src/actors/data/state-machine.ts',
+    file: 'src/actors/raft-mode/state-machine.ts',
     find: 'store.advanceTime(timeMs);',
     put: 'store.advanceTime(timeMs + (index % 7 === 0 ? this.applied - index + Math.round(performance.now()) % 2 : 0));',
   },
@@ -230,7 +230,7 @@ export const MUTATIONS = [
     name: 'founder-listens-to-strangers',
     breaks: 'a node that is founding a cluster takes no part in another one that calls at its address',
     file: 'src/actors/control/peer-gate.ts',
-    find: "const isStranger = other.clusterId !== '' && !this.acquaintances.includes(other);",
+    find: "const isStranger = other.clusterId !== '' && !this.knownPeers.includes(other);",
     put: 'const isStranger = false;',
   },
   {
@@ -271,7 +271,7 @@ export const MUTATIONS = [
   {
     name: 'script-on-what-has-changed',
     breaks: 'what a script has done is carried out only if its keys are still as it has read them',
-    file: 'src/actors/data/script-path.ts',
+    file: 'src/actors/raft-mode/script-path.ts',
     find: 'unchanged: engine.seen,',
     put: 'unchanged: engine.changes().length > 0 ? [] : engine.seen,',
   },
@@ -313,7 +313,7 @@ export const MUTATIONS = [
   {
     name: 'events-told-by-whoever-leads',
     breaks: 'I25: only the process that has proposed an entry tells its events',
-    file: 'src/actors/data/router.ts',
+    file: 'src/actors/raft-mode/raft-router.ts',
     find: 'onApplied(this.ownTerms.has(entry.term))',
     put: 'onApplied(this.leads())',
   },

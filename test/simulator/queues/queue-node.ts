@@ -1,5 +1,5 @@
-/** One life of a node as the clients of a queue have it: its lines and waits, put together as in src/adapters/pubsub, and Redis' commands. */
-import { decodeReplies, encodeCommands } from '../../../src/adapters/redis/scripts/program.js';
+/** One life of a node as the clients of a queue have it: its lines and waits, put together as in src/links/pubsub, and Redis' commands. */
+import { decodeReplies, encodeCommands } from '../../../src/redis/scripts/program.js';
 import { assert } from '../../../src/base/assert.js';
 import { fromLatin1, toLatin1 } from '../../../src/base/bytes.js';
 import { DcacheError } from '../../../src/base/errors.js';

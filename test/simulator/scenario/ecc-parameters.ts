@@ -6,7 +6,7 @@ import { type Persist, PERSISTS } from '../../../src/cluster/members.js';
 import { partitionOfSlot, slotOf } from '../../../src/cluster/slots.js';
 import { MAX_SEGMENTS, SegmentLayout } from '../../../src/store/layout.js';
 import { leastCapBytes } from '../../../src/replication/memory-reserve.js';
-import { NO_CAP, type EvictionPolicy, type MemoryRules } from '../../../src/store/memory-cap.js';
+import { NO_CAP, type EvictionPolicy, type MemoryRules } from '../../../src/store/reclaim/memory-cap.js';
 import {
   ALL_STOPPED,
   DISK_FULL,

@@ -1,5 +1,5 @@
 /** The parameters of a run in raft mode. */
-import { NO_CAP, type MemoryRules } from '../../../src/store/memory-cap.js';
+import { NO_CAP, type MemoryRules } from '../../../src/store/reclaim/memory-cap.js';
 import { strikesOf } from '../fault-counts.js';
 import { drawAddresses } from './address-parameters.js';
 import type { Draw } from './draw.js';

@@ -3,7 +3,7 @@ import { beforeEach, describe, expect, test } from 'vitest';
 import { fieldsIn } from '../../../src/store/hashes/fields.js';
 import { valuesIn } from '../../../src/store/hashes/hash-answers.js';
 import { SegmentLayout } from '../../../src/store/layout.js';
-import { type MemoryRules, NO_CAP } from '../../../src/store/memory-cap.js';
+import { type MemoryRules, NO_CAP } from '../../../src/store/reclaim/memory-cap.js';
 import { ALWAYS, FOREVER, type HashChange, type WriteRequest } from '../../../src/store/requests.js';
 import { SegmentKvStore } from '../../../src/store/segment-kv-store.js';
 import { leftoversIn } from '../../support/leftovers.js';

@@ -1,4 +1,4 @@
-/** The disk of a node in ecc mode as those see it who keep journal and images on it (adapters/value-folder.ts, or a simulated one). */
+/** The disk of a node in ecc mode as those see it who keep journal and images on it (disk/value-folder.ts, or a simulated one). */
 
 /** All of these resolve when it is flushed. What is asked of the journal is done in order, and so is what is asked of one group's image. */
 export interface ValueDisk {

@@ -1,5 +1,5 @@
 /** Reports as one page of HTML that stands alone: nothing is loaded, and nothing runs but what draws the plots (src/page/report.ts). */
-import { pageFile } from '../../../adapters/page-file.js';
+import { pageFile } from '../../../http/page-file.js';
 import { amount } from '../../../base/amounts.js';
 import type { CompareReport } from '../compare-report.js';
 import type { BenchReport } from '../read-report.js';

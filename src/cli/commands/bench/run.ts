@@ -5,7 +5,7 @@ import { checkReportFile, writeReportFile } from '../../../bench/run/report-file
 import type { RunReport } from '../../../bench/report/run-report.js';
 import type { RunPlan } from '../../../bench/run/run-benchmark.js';
 import { describeStep, planFaults, type FaultStep } from '../../../bench/workload/fault-schedule.js';
-import type { ClientCredentials } from '../../../adapters/security/client-dialer.js';
+import type { ClientCredentials } from '../../../security/client-dialer.js';
 import { credentialsOf } from '../../credentials.js';
 import { BaseCommand, connectionFlags, parseDuration, splitEndpoints } from '../../base-command.js';
 import { clientsFlag, loadOf, workloadFlags, workloadOf } from '../../bench-flags.js';

@@ -1,9 +1,9 @@
 import { Args } from '@oclif/core';
-import { addNode } from '../../../adapters/grpc/cluster-client.js';
+import { addNode } from '../../../grpc/cluster-client.js';
 import { askCluster } from '../../ask-cluster.js';
 import { BaseCommand, connectionFlags } from '../../base-command.js';
 import { fetchReport } from '../../report-source.js';
-import { aboutHost } from '../../../service/status/start-command.js';
+import { aboutHost } from '../../../reports/status/start-command.js';
 import { joinCommand } from '../../start-command.js';
 
 export default class ClusterAdd extends BaseCommand {

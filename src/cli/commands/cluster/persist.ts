@@ -1,10 +1,10 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Args } from '@oclif/core';
-import { setPersist } from '../../../adapters/grpc/cluster-client.js';
+import { setPersist } from '../../../grpc/cluster-client.js';
 import { DcacheError } from '../../../base/errors.js';
 import { PERSIST_CHOICE } from '../../../cluster/members.js';
-import type { ClusterReport } from '../../../service/cluster-report.js';
-import { diskTroubles } from '../../../service/status/sentences.js';
+import type { ClusterReport } from '../../../reports/cluster-report.js';
+import { diskTroubles } from '../../../reports/status/sentences.js';
 import { askCluster } from '../../ask-cluster.js';
 import { BaseCommand, connectionFlags } from '../../base-command.js';
 import { fetchReport } from '../../report-source.js';

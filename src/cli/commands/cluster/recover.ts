@@ -1,12 +1,12 @@
 import { Flags } from '@oclif/core';
-import { acknowledgeLosses, addNode } from '../../../adapters/grpc/cluster-client.js';
+import { acknowledgeLosses, addNode } from '../../../grpc/cluster-client.js';
 import { presentTime } from '../../../base/amounts.js';
 import { EXIT_DATA, EXIT_OK, EXIT_UNAVAILABLE } from '../../../base/errors.js';
 import { removedHolders } from '../../../cluster/redundancy.js';
-import type { ClusterReport } from '../../../service/cluster-report.js';
-import { explanationInWords } from '../../../service/status/explanation.js';
-import { describeEvent, type RecoveryEvent } from '../../../service/status/recovery-events.js';
-import { summary } from '../../../service/status/sentences.js';
+import type { ClusterReport } from '../../../reports/cluster-report.js';
+import { explanationInWords } from '../../../reports/status/explanation.js';
+import { describeEvent, type RecoveryEvent } from '../../../reports/status/recovery-events.js';
+import { summary } from '../../../reports/status/sentences.js';
 import { askCluster } from '../../ask-cluster.js';
 import { BaseCommand, connectionFlags, parseDuration, type Connection } from '../../base-command.js';
 import { NegativeAnswer } from '../../failure.js';

@@ -1,12 +1,12 @@
 import { Args, Flags } from '@oclif/core';
 import { DcacheError } from '../../../base/errors.js';
-import type { ClusterReport } from '../../../service/cluster-report.js';
-import { removeNode } from '../../../adapters/grpc/cluster-client.js';
+import type { ClusterReport } from '../../../reports/cluster-report.js';
+import { removeNode } from '../../../grpc/cluster-client.js';
 import { askCluster } from '../../ask-cluster.js';
 import { BaseCommand, connectionFlags, type Connection } from '../../base-command.js';
 import { reportSource, type ReportSource } from '../../report-source.js';
-import { serviceStateOf } from '../../../service/status/cluster-state.js';
-import { heirsOf, partOf, placesLeft, takersOf } from '../../../service/status/node-places.js';
+import { serviceStateOf } from '../../../reports/status/cluster-state.js';
+import { heirsOf, partOf, placesLeft, takersOf } from '../../../reports/status/node-places.js';
 
 export default class ClusterRemove extends BaseCommand {
   static override summary = 'Take a node out of the cluster for good';

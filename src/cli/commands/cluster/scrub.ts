@@ -1,6 +1,6 @@
 import type { ScrubProgress } from '../../../actors/data/data-plane.js';
-import type { NodeReport } from '../../../service/cluster-report.js';
-import { scrubNode } from '../../../adapters/grpc/scrub-client.js';
+import type { NodeReport } from '../../../reports/cluster-report.js';
+import { scrubNode } from '../../../grpc/scrub-client.js';
 import { asDcacheError, EXIT_DATA, EXIT_UNAVAILABLE } from '../../../base/errors.js';
 import { isBack } from '../../../cluster/redundancy.js';
 import { BaseCommand, connectionFlags } from '../../base-command.js';

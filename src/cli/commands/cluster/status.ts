@@ -1,11 +1,11 @@
 import { Flags } from '@oclif/core';
 import { asDcacheError, EXIT_DATA } from '../../../base/errors.js';
-import type { ClusterReport } from '../../../service/cluster-report.js';
+import type { ClusterReport } from '../../../reports/cluster-report.js';
 import { BaseCommand, connectionFlags } from '../../base-command.js';
 import { nobodyReads, roomForLines } from '../../output.js';
 import { reaching } from '../../reaching.js';
 import { reportSource, type ReportSource } from '../../report-source.js';
-import { bearableOf, tellsOfLoss } from '../../../service/status/cluster-state.js';
+import { bearableOf, tellsOfLoss } from '../../../reports/status/cluster-state.js';
 import { statusTable } from '../../status-table.js';
 
 const WATCH_MS = 1_000;

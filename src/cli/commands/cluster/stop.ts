@@ -1,4 +1,4 @@
-import { stopCluster } from '../../../adapters/grpc/cluster-client.js';
+import { stopCluster } from '../../../grpc/cluster-client.js';
 import { DcacheError } from '../../../base/errors.js';
 import { askCluster } from '../../ask-cluster.js';
 import { BaseCommand, connectionFlags } from '../../base-command.js';

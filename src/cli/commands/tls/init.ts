@@ -3,7 +3,7 @@ import { X509Certificate } from 'node:crypto';
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { isIP } from 'node:net';
 import { join, resolve } from 'node:path';
-import { NODE_UNIT } from '../../../adapters/security/node-security.js';
+import { NODE_UNIT } from '../../../security/node-security.js';
 import { DcacheError } from '../../../base/errors.js';
 import { isNodeId } from '../../../base/ids.js';
 import { quoted } from '../../../base/shell-words.js';

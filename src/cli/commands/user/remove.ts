@@ -1,5 +1,5 @@
 import { Args } from '@oclif/core';
-import { listUsers, removeUser } from '../../../adapters/grpc/cluster-client.js';
+import { listUsers, removeUser } from '../../../grpc/cluster-client.js';
 import { askCluster } from '../../ask-cluster.js';
 import { BaseCommand, connectionFlags } from '../../base-command.js';
 import { forTheNameless } from '../../users/user-words.js';

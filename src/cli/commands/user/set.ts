@@ -1,5 +1,5 @@
 import { Args, Flags } from '@oclif/core';
-import { listUsers, setUser } from '../../../adapters/grpc/cluster-client.js';
+import { listUsers, setUser } from '../../../grpc/cluster-client.js';
 import { typedKey } from '../../../base/bytes.js';
 import { DcacheError } from '../../../base/errors.js';
 import { ROLES } from '../../../cluster/users.js';

@@ -8,7 +8,7 @@ import { partitionOfSlot, slotOf } from '../../../../src/cluster/slots.js';
 import type { KvRequest } from '../../../../src/store/requests.js';
 import { applyAll, groupOf, newMap } from '../../../cluster/some-maps.js';
 import { ValueFiles } from '../../../support/memory-disk.js';
-import { bytes, set } from '../served-partition.js';
+import { bytes, set } from '../partition/served-partition.js';
 import { type Outcome, VirtualNodes } from '../virtual-nodes.js';
 
 const MAP: ClusterMap = { ...newMap(3, 2), groups: newMap(3, 2).groups.slice(0, 1) };

@@ -1,0 +1,148 @@
+/**
+ * Tells the main thread the ClusterView, as often as it says something new. Whoever knows that something may have changed calls
+ * `tell`; what the view is made of is looked at then.
+ */
+import type { Founder, Speaker } from '../../cluster/speaker.js';
+import { type ClusterView, majorityOf, type NodeRole, sameView } from '../../cluster/view.js';
+import type { SoftState } from '../../raft/ready.js';
+import type { NodeStatus } from '../../raft/status.js';
+import type { ConfState } from '../../raft/types.js';
+import type { ClusterIdentity } from './cluster-identity.js';
+import type { ClusterState } from './cluster-state.js';
+import type { EccOptions } from './control-options.js';
+import type { Founding } from './founding.js';
+import type { MemberTable } from './member-table.js';
+import type { Hearsay } from './participant.js';
+
+/** Of a node that has no place yet. */
+const NO_ROLE: SoftState = { leader: 0, role: 'follower' };
+
+export interface ViewPublisherParts {
+  readonly identity: ClusterIdentity;
+  readonly state: ClusterState;
+  readonly founders: readonly Founder[];
+  readonly ecc: EccOptions | undefined;
+  /** Raft ids of the peers that there is a connection to. */
+  readonly connected: () => ReadonlyMap<number, string>;
+  readonly emit: (view: ClusterView) => void;
+}
+
+export class ViewPublisher {
+  private readonly parts: ViewPublisherParts;
+  private told: ClusterView | undefined;
+
+  constructor(parts: ViewPublisherParts) {
+    this.parts = parts;
+  }
+
+  /**
+   * @param status of this moment, so that role and term belong together; undefined while the node has no place
+   * @param hearsay undefined while the node has no place
+   * @param founding while the node looks for its place
+   */
+  tell(status: NodeStatus | undefined, hearsay: Hearsay | undefined, founding: Founding | undefined): void {
+    const { identity, state, founders, ecc } = this.parts;
+    const view = buildView({
+      speaker: identity.speaker(),
+      softState: status?.softState ?? NO_ROLE,
+      term: status?.hardState.term ?? 0,
+      confState: state.confState,
+      members: state.members,
+      founders,
+      connected: this.parts.connected(),
+      hearsay,
+      founding,
+      ecc,
+    });
+    if (this.told !== undefined && sameView(view, this.told)) return;
+    this.told = view;
+    this.parts.emit(view);
+  }
+}
+
+interface ViewParts {
+  readonly speaker: Speaker;
+  readonly softState: SoftState;
+  readonly term: number;
+  readonly confState: ConfState;
+  readonly members: MemberTable;
+  readonly founders: readonly Founder[];
+  readonly connected: ReadonlyMap<number, string>;
+  /** Undefined while the node has no place. */
+  readonly hearsay: Hearsay | undefined;
+  /** While the node has no place. */
+  readonly founding: Founding | undefined;
+  /** In ecc mode. */
+  readonly ecc: EccOptions | undefined;
+}
+
+/** Puts together what the control actor knows into the ClusterView that it tells the main thread. */
+export function buildView(parts: ViewParts): ClusterView {
+  const { speaker, softState, confState, members, founding } = parts;
+  const common = {
+    nodeId: speaker.nodeId,
+    raftId: speaker.raftId,
+    clusterId: members.clusterId,
+    role: roleOf(parts),
+    term: parts.term,
+    leader: softState.leader,
+    members: members.list,
+    voters: confState.voters,
+    clusterVersion: members.version,
+    keyEvents: members.keyEvents,
+    persist: members.persist,
+    ...(parts.hearsay ?? { heldBackBy: [], redisClusterAddresses: [] }),
+  };
+  if (founding !== undefined) {
+    const names = parts.founders.map((founder) => founder.nodeId);
+    const missing = names.filter((name) => !founding.present.includes(name));
+    return {
+      ...common,
+      size: names.length,
+      needed: neededOf(names.length, parts.ecc),
+      up: names.length - missing.length,
+      missing,
+    };
+  }
+  return { ...common, ...scarcest(parts) };
+}
+
+type Presence = Pick<ClusterView, 'size' | 'needed' | 'up' | 'missing'>;
+
+/** Of the voters a majority has to be up, and in ecc mode k of all nodes: that of which fewer may fail, or all nodes. */
+function scarcest(parts: ViewParts): Presence {
+  const { confState, ecc } = parts;
+  const votes = presenceOf(confState.voters, majorityOf(confState.voters.length), parts);
+  if (ecc === undefined) return votes;
+  const nodes = presenceOf([...confState.voters, ...confState.learners], ecc.k, parts);
+  return nodes.up - nodes.needed <= votes.up - votes.needed ? nodes : votes;
+}
+
+/** @param raftIds of a node that has lost its disk there may be two, one of which is up */
+function presenceOf(raftIds: readonly number[], needed: number, parts: ViewParts): Presence {
+  const { speaker, connected, members, founders } = parts;
+  const nameOf = (raftId: number): string => members.byRaftId(raftId)?.nodeId ?? founderName(founders, raftId);
+  const isUp = (raftId: number): boolean => raftId === speaker.raftId || connected.has(raftId);
+  const names = new Set(raftIds.map(nameOf));
+  const present = new Set(raftIds.filter(isUp).map(nameOf));
+  return { size: names.size, needed, up: present.size, missing: [...names].filter((name) => !present.has(name)) };
+}
+
+/** A majority founds the cluster; in ecc mode it also takes k nodes to serve. */
+function neededOf(voters: number, ecc: EccOptions | undefined): number {
+  return Math.max(majorityOf(voters), ecc?.k ?? 0);
+}
+
+function roleOf({ speaker, softState, confState, founding, members }: ViewParts): NodeRole {
+  if (founding !== undefined) return founding.joining ? 'joining' : 'starting';
+  const { raftId } = speaker;
+  if (confState.voters.includes(raftId) || confState.votersOutgoing.includes(raftId)) return softState.role;
+  if (confState.learners.includes(raftId)) return 'learner';
+  // A raft id below nextRaftId has been given out as far as this node has read the log; not to be in force means removed.
+  return raftId < members.nextRaftId ? 'removed' : 'joining';
+}
+
+/** Before the first entry is applied, raft ids are places in the sorted list of first members. */
+function founderName(founders: readonly Founder[], raftId: number): string {
+  return founders.map((founder) => founder.nodeId).sort()[raftId - 1] ?? `raft id ${raftId}`;
+}

@@ -1,0 +1,116 @@
+/**
+ * Lets writes of one partition through while all members have room for what they cost; otherwise they wait while memory is being
+ * made free, and are refused when none will be: before anything has changed (docs/storage.md).
+ *
+ * A refusal rests on what every member has told since a moment ago, and on nothing older: a write that finds old news asks. A member
+ * that has not told anything yet is no reason to say that memory is full: the write waits for it as for an acknowledgement.
+ */
+import { DcacheError } from '../../../base/errors.js';
+import type { KeyWrite } from '../../../store/requests.js';
+import { costOfWrite, type WriteCost } from '../../../store/write-cost.js';
+import type { LedPartition } from '../replica.js';
+
+/** News of a member's memory are believed for so long. */
+const NEWS_MS = 50;
+/**
+ * Where memory was being made free a moment ago, a write waits so long though a member says that it is full: what others clean, after deletes
+ * for instance, frees parity there as well.
+ */
+const SETTLING_MS = 400;
+/** A write waits for memory at most so long, though some may still be coming: others take it. */
+const PATIENCE_MS = 3_000;
+/** Nor longer than this part of the time that it has: whoever sent it is to hear why. */
+const PATIENCE_SHARE = 0.7;
+const EVER_MS = Number.MIN_SAFE_INTEGER;
+
+export interface AdmissionParts {
+  readonly primary: LedPartition;
+  /** The most that a write may ever cost at this node. */
+  readonly largestWriteBytes: () => number;
+  /** A write was refused. */
+  onRefused(): void;
+  /** Something has to be asked of other members, or made free here. */
+  onWaiting(): void;
+}
+
+export class Admission {
+  private readonly parts: AdmissionParts;
+  /** When a write last had to wait while no member was full. */
+  private hopefulAtMs = EVER_MS;
+
+  constructor(parts: AdmissionParts) {
+    this.parts = parts;
+  }
+
+  /**
+   * Whether the write may be decided now, is refused with the error, or has to wait with the cost that is returned.
+   * @param sinceMs since when it has been waiting, and has `timeoutMs` to be answered.
+   */
+  admit(
+    request: KeyWrite,
+    wallMs: number,
+    sinceMs: number,
+    timeoutMs: number,
+    nowMs: number,
+  ): 'now' | WriteCost | DcacheError {
+    const { primary } = this.parts;
+    const { memory } = primary;
+    if (memory.allowanceBytes === Infinity && memory.pressure === 'none') return 'now';
+    const cost = costOfWrite(primary.store, request, wallMs);
+    const { bytes } = cost;
+    if (this.hasRoomFor(cost)) return 'now';
+    if (bytes > this.parts.largestWriteBytes()) {
+      return this.refuse(bytes, 'more than the cap ever leaves for one value', 'split it over several keys');
+    }
+    memory.ask(bytes, nowMs);
+    this.parts.onWaiting();
+    if (this.isFull(sinceMs, nowMs)) return this.refuse(bytes, 'and no memory is coming back');
+    if (this.isImpatient(sinceMs, timeoutMs, nowMs)) return this.refuse(bytes, 'and not enough has come free in time');
+    return cost;
+  }
+
+  /**
+   * Whether a write has to wait on, by what it would have cost before. It is not looked up for that: where its key lies in a segment that
+   * is elsewhere, that would be rebuilt again and again, in the very memory that it waits for.
+   */
+  waitsOn(cost: WriteCost, sinceMs: number, timeoutMs: number, nowMs: number): boolean {
+    if (this.hasRoomFor(cost)) return false;
+    this.parts.primary.memory.ask(cost.bytes, nowMs);
+    this.parts.onWaiting();
+    return !this.isFull(sinceMs, nowMs) && !this.isImpatient(sinceMs, timeoutMs, nowMs);
+  }
+
+  private hasRoomFor({ bytes, grows }: WriteCost): boolean {
+    const { allowanceBytes, pressure } = this.parts.primary.memory;
+    return bytes === 0 || (bytes <= allowanceBytes && (!grows || pressure === 'none'));
+  }
+
+  private isFull(sinceMs: number, nowMs: number): boolean {
+    const { memory } = this.parts.primary;
+    if (memory.pressure !== 'full') {
+      this.hopefulAtMs = nowMs;
+      return false;
+    }
+    const isSettled = nowMs - Math.min(this.hopefulAtMs, sinceMs) >= SETTLING_MS;
+    return isSettled && memory.isKnownSince(nowMs - NEWS_MS);
+  }
+
+  private isImpatient(sinceMs: number, timeoutMs: number, nowMs: number): boolean {
+    const patienceMs = Math.min(PATIENCE_MS, timeoutMs * PATIENCE_SHARE);
+    return nowMs - sinceMs >= patienceMs && this.parts.primary.memory.isKnownSince(EVER_MS);
+  }
+
+  private refuse(bytes: number, why: string, other = this.wayOut): DcacheError {
+    this.parts.onRefused();
+    return new DcacheError(
+      'STORE_FULL',
+      `a node that would hold the value has no room for the ${bytes} bytes that it may cost under its --max-memory, ${why}: ` +
+        `raise --max-memory on all nodes, or ${other}`,
+    );
+  }
+
+  private get wayOut(): string {
+    const { policy } = this.parts.primary.store.cap;
+    return policy === 'noeviction' ? 'delete keys, or choose an eviction policy' : 'delete keys';
+  }
+}

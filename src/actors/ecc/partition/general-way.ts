@@ -1,0 +1,211 @@
+/**
+ * Decides any request for a partition that this node leads; partition-service.ts keeps the ordinary ones for itself. What cannot be decided now waits and
+ * begins again from its look-up: while the primary does not serve, while it takes no writes, while memory is made free, while segments are rebuilt.
+ */
+import { MalformedBytes } from '../../../base/byte-reader.js';
+import { DcacheError } from '../../../base/errors.js';
+import { isWrite, type KeyWrite, type KvReply } from '../../../store/requests.js';
+import type { ScanRequest } from '../../../store/scan-page.js';
+import { isScripted } from '../../../store/scripts.js';
+import type { WriteCost } from '../../../store/write-cost.js';
+import type { PendingRequest } from '../../data/pending-request.js';
+import { PIECE_SIZES } from '../../data/piece-sizes.js';
+import { Admission } from './admission.js';
+import { CollectionChecks } from './collection-checks.js';
+import { LargeWrites } from './large-writes.js';
+import { PartitionFlush } from './partition-flush.js';
+import type { PartitionServiceParts, Serving } from './partition-parts.js';
+import { PartitionScripts } from './partition-scripts.js';
+import { PartitionUpkeep } from './partition-upkeep.js';
+import type { KeyedRequest } from './decisions.js';
+
+export class GeneralWay {
+  /** What is done that no request asks for. */
+  readonly upkeep: PartitionUpkeep;
+  readonly flushes: PartitionFlush;
+  private readonly parts: PartitionServiceParts;
+  private readonly service: Serving;
+  private readonly admission: Admission;
+  private readonly uploads: LargeWrites;
+  private readonly scripts: PartitionScripts;
+  private readonly checks: CollectionChecks;
+  /** Numbers of segments that were rebuilt for a request. */
+  private readonly fetched = new WeakMap<PendingRequest, readonly number[]>();
+
+  constructor(parts: PartitionServiceParts, service: Serving) {
+    const { position, primary, repacking, decisions, rebuilder, scheduler, logger, wallMs, largestWriteBytes } = parts;
+    this.parts = parts;
+    this.service = service;
+    this.flushes = new PartitionFlush(parts, service);
+    this.scripts = new PartitionScripts(parts, service, this);
+    this.checks = new CollectionChecks(primary, (pending) => scheduler.nextTurn(() => this.attempt(pending)));
+    this.uploads = new LargeWrites({
+      ...{ primary, decisions, scheduler, wallMs },
+      sizes: parts.pieceSizes ?? PIECE_SIZES,
+      change: (work) => service.change(work),
+      goOn: (pending) => this.attempt(pending),
+    });
+    this.upkeep = new PartitionUpkeep({
+      ...{ position, primary, repacking, rebuilder, scheduler, logger, wallMs },
+      packValue: (key, value) => parts.packValue(key, value),
+      onMadeRoom: (movedBytes, evictions) => parts.onMadeRoom(movedBytes, evictions),
+      hasEnded: () => service.hasEnded,
+      isDraining: () => service.isDraining,
+      change: (work) => service.change(work),
+      onChanged: () => parts.onChanged(),
+    });
+    this.admission = new Admission({
+      primary,
+      largestWriteBytes,
+      onRefused: () => parts.onRefused(),
+      onWaiting: () => parts.onChanged(),
+    });
+  }
+
+  execute(pending: PendingRequest): void {
+    if (pending.request.type === 'flush') this.flushes.flush(pending);
+    else this.attempt(pending);
+  }
+
+  /** Lets go of what is kept for requests that are settled. */
+  forgetSettled(): void {
+    if (this.upkeep.mayChange) this.uploads.dropSettled();
+  }
+
+  end(): void {
+    this.uploads.end();
+    this.scripts.end();
+  }
+
+  attempt(pending: PendingRequest, hasFetched = false): void {
+    const { primary, decisions, wallMs } = this.parts;
+    if (pending.settled) return;
+    if (this.service.hasEnded) return this.parts.giveBack(pending);
+    const request = this.scripts.withKeysNeeded(pending);
+    // What has expired is removed before a scan.
+    const mayChange = isWrite(request) || request.type === 'scan';
+    const refusal = isWrite(request) && !this.service.isDraining ? this.parts.diskTrouble?.() : undefined;
+    if (refusal !== undefined) return pending.failed(refusal);
+    const isHeldUp = isWrite(request) && (primary.isFull || this.parts.shortage() !== undefined);
+    if (!primary.serving || isHeldUp || (mayChange && this.service.isDraining)) return this.waitToAttempt(pending);
+    switch (request.type) {
+      case 'scan':
+        return this.scan(pending, request, hasFetched);
+      case 'count':
+        return this.service.respond(pending, decisions.read(request, wallMs()), primary.lastIndex, false);
+      case 'flush':
+        return this.flushes.flush(pending);
+      default:
+        return this.decide(pending, request);
+    }
+  }
+
+  private decide(pending: PendingRequest, request: KeyedRequest): void {
+    const { primary, decisions, wallMs } = this.parts;
+    primary.store.cap.knowsCollections ||= this.parts.knowsCollections();
+    const check = this.checks.of(pending, request);
+    if (check === 'under way') return;
+    const needed = decisions.segmentsNeeded(request, check !== 'none');
+    if (needed.length > 0) {
+      // Those of before are held on to: with a large value's key at hand, its fragments are asked for, and both have to be here at once.
+      const all = [...new Set([...(this.fetched.get(pending) ?? []), ...needed])];
+      this.fetched.set(pending, all);
+      return this.service.rebuild(pending, all, () => this.attempt(pending));
+    }
+    const { store } = primary;
+    const nowMs = wallMs();
+    if (isScripted(pending.request)) return this.scripts.run(pending, pending.request, nowMs);
+    if (isWrite(request)) {
+      const whole = this.uploads.asSet(pending, request, nowMs);
+      const large = whole ?? (this.uploads.isLarge(request) ? request : undefined);
+      const write = large === undefined ? request : this.uploads.restOf(pending, large);
+      if (!this.admits(pending, write, nowMs)) return;
+      const run = large && this.uploads.wholeRunOf(pending, large);
+      if (large !== undefined && run === undefined) return this.uploads.goOn(pending, large);
+      const { result, index } = this.service.change(() => {
+        store.tick(nowMs, 0);
+        if (large === undefined || run === undefined) return decisions.write(this.parts.pack(request));
+        return this.uploads.finish(pending, large, run);
+      }, request.type === 'transaction');
+      const answer = whole === undefined ? result : this.uploads.answerTo(pending, request, whole, result);
+      if (answer === undefined) return this.parts.scheduler.nextTurn(() => this.attempt(pending));
+      this.noteWrite(request, answer, nowMs);
+      if (index > 0) pending.exposed = true;
+      this.service.respond(pending, answer, Math.max(index, this.newestOf(request)), index > 0);
+      if (index > 0) pending.onPlaced();
+      return;
+    }
+    // I2: the miss is answered once the removal is committed.
+    const isExpired = store.values.expiringBytes > 0 && store.lookUp(request.key, nowMs) === 'expired';
+    const isOver = isExpired || (check !== 'whole' && decisions.isAboutLost(request));
+    if (isOver && this.service.isDraining) return this.waitToAttempt(pending);
+    const index = isOver ? this.service.change(() => decisions.removeIfOver(request, nowMs)).index : 0;
+    const reply = decisions.read(request, nowMs);
+    this.service.respond(pending, reply, Math.max(index, this.newestOf(request)), index > 0);
+  }
+
+  /** Index of the newest change that an answer to the request has looked at and that is not committed; 0: there is none. */
+  newestOf(request: KeyedRequest): number {
+    const { primary } = this.parts;
+    const newest = ({ key }: { readonly key: Uint8Array }): number =>
+      primary.uncommittedIndexOf(primary.store.partition.keyTag(key));
+    if (request.type !== 'transaction') return newest(request);
+    return [...request.unchanged, ...request.requests].reduce((index, part) => Math.max(index, newest(part)), 0);
+  }
+
+  /** @param hasFetched what the page needs was fetched once: now it may be a short one. */
+  private scan(pending: PendingRequest, request: ScanRequest, hasFetched = false): void {
+    const { primary, decisions, wallMs } = this.parts;
+    this.upkeep.step(); // what is over and left out must be gone for a later primary as well (I2)
+    try {
+      const needed = decisions.segmentsNeeded(hasFetched ? { ...request, limit: 1 } : request);
+      if (needed.length > 0) return this.service.rebuild(pending, needed, () => this.attempt(pending, true));
+      this.service.respond(pending, decisions.read(request, wallMs()), primary.lastIndex, false);
+    } catch (error) {
+      if (!(error instanceof MalformedBytes)) throw error;
+      pending.failed(new DcacheError('INVALID_ARGUMENT', error.message, { cause: error }));
+    }
+  }
+
+  /** Whether there is memory for the write now. If not, it waits or has been refused. */
+  admits(pending: PendingRequest, write: KeyWrite, nowMs: number): boolean {
+    const verdict = this.admission.admit(
+      write,
+      nowMs,
+      sinceOf(pending),
+      pending.timeoutMs,
+      this.parts.scheduler.nowMs(),
+    );
+    if (verdict instanceof DcacheError) pending.failed(verdict);
+    else if (verdict !== 'now') this.waitForRoom(pending, verdict);
+    return verdict === 'now';
+  }
+
+  /** A write that would cost so much. */
+  private waitForRoom(pending: PendingRequest, cost: WriteCost): void {
+    this.service.wait(pending, () => {
+      const waitsOn = this.admission.waitsOn(cost, sinceOf(pending), pending.timeoutMs, this.parts.scheduler.nowMs());
+      if (waitsOn && this.parts.primary.serving && !this.service.hasEnded) this.waitForRoom(pending, cost);
+      else this.attempt(pending);
+    });
+  }
+
+  waitToAttempt(pending: PendingRequest): void {
+    this.service.wait(pending, () => this.attempt(pending));
+  }
+
+  noteWrite(request: KeyWrite, reply: KvReply, nowMs: number): void {
+    // From here on its keys wait together, those that a script has built as well (I30 d).
+    if (request.type === 'transaction') this.parts.holds?.recallsFor(request);
+    if (!this.service.news.watch.wantsEvents) return;
+    const { lastIndex, commitIndex } = this.parts.primary;
+    this.service.news.onWrite(request, reply, nowMs);
+    this.service.news.onLogged(lastIndex);
+    this.service.news.onCommitted(commitIndex);
+  }
+}
+
+/** When the request was taken in. */
+function sinceOf({ deadlineMs, timeoutMs }: PendingRequest): number {
+  return deadlineMs - timeoutMs;
+}

@@ -1,0 +1,192 @@
+/**
+ * Sets of large values, and changes of a part of one, at the primary of a partition: their fragments are written a piece a turn, so that nothing waits long for them,
+ * and no faster than the members take the log. Nobody sees them until the set is decided, when all are there. A request that is
+ * given up half-way is definitely not done, and its fragments are dropped; those of a primary that is lost are dropped by the next
+ * one (SegmentStore.dropHeadless).
+ *
+ * Owned by PartitionService, to which a request goes back after each piece: it looks again whether the partition still serves.
+ */
+import { DcacheError } from '../../../base/errors.js';
+import { LIMITS } from '../../../base/limits.js';
+import type { ValueWrite } from '../../../store/logged-writes.js';
+import type { KeyWrite, KvRequest, PinnedValue, WriteReply } from '../../../store/requests.js';
+import type { FragmentRun } from '../../../store/values.js';
+import type { PendingRequest } from '../../data/pending-request.js';
+import type { PieceSizes } from '../../data/piece-sizes.js';
+import type { Scheduler } from '../../runtime/scheduler.js';
+import type { LedPartition } from '../replica.js';
+
+export interface LargeWritesParts {
+  readonly primary: Pick<LedPartition, 'store'>;
+  readonly decisions: { finish(request: ValueWrite, run: FragmentRun): WriteReply };
+  readonly scheduler: Scheduler;
+  readonly sizes: PieceSizes;
+  readonly wallMs: () => number;
+  /** PartitionService.change. */
+  change<Result>(work: () => Result): { readonly result: Result };
+  /** Takes up the request again, which may be waiting for the partition to serve. */
+  goOn(pending: PendingRequest): void;
+}
+
+type SetRequest = Extract<KeyWrite, { readonly type: 'set' }>;
+
+/** A value of which a part is replaced, put together as it is needed: all at once would be a long turn. */
+class ChangedValue {
+  private readonly target: Uint8Array;
+  private readonly old: PinnedValue;
+  private readonly change: { readonly bytes: Uint8Array; readonly offset: number };
+  private filledBytes = 0;
+  private nextPart = 0;
+
+  constructor(target: Uint8Array, old: PinnedValue, change: { readonly bytes: Uint8Array; readonly offset: number }) {
+    this.target = target;
+    this.old = old;
+    this.change = change;
+  }
+
+  /** @returns whether all is there */
+  fillTo(end: number): boolean {
+    const { target, old, change } = this;
+    const start = this.filledBytes;
+    for (let part = old.parts[this.nextPart]; part !== undefined && this.filledBytes < end;) {
+      target.set(part, this.filledBytes);
+      this.filledBytes += part.length;
+      part = old.parts[++this.nextPart];
+    }
+    const isWhole = this.nextPart === old.parts.length;
+    // Behind the old value there are only blanks and the change.
+    const from = Math.max(start - change.offset, 0);
+    const to = isWhole ? change.bytes.length : Math.max(this.filledBytes - change.offset, 0);
+    if (from < to) target.set(change.bytes.subarray(from, to), change.offset + from);
+    if (isWhole) this.letGo();
+    return isWhole;
+  }
+
+  letGo(): void {
+    this.old.release();
+  }
+}
+
+export class LargeWrites {
+  private readonly parts: LargeWritesParts;
+  private readonly runs = new Map<PendingRequest, FragmentRun>();
+  /** What changes of a part amount to. */
+  private readonly sets = new WeakMap<PendingRequest, SetRequest>();
+  private readonly changes = new Map<PendingRequest, ChangedValue>();
+
+  constructor(parts: LargeWritesParts) {
+    this.parts = parts;
+  }
+
+  /** Whether the request is a set of a large value: the others here are only asked about those. */
+  isLarge(request: KvRequest): request is SetRequest {
+    return request.type === 'set' && request.value.length > this.parts.sizes.largeValueBytes;
+  }
+
+  /**
+   * A change of a part of a large value as a set of the whole, as long as nobody else changes that: so it can be written in pieces. Undefined for all
+   * others.
+   */
+  asSet(pending: PendingRequest, request: KvRequest, nowMs: number): SetRequest | undefined {
+    if (request.type !== 'append' && request.type !== 'overwrite') return undefined;
+    const known = this.sets.get(pending);
+    if (known !== undefined) return known;
+    const { store } = this.parts.primary;
+    const isLarge = store.lookUp(request.key, nowMs) === 'hit' && !store.entry.isHash;
+    if (!isLarge || store.entry.valueBytes <= this.parts.sizes.largeValueBytes) return undefined;
+    const { valueBytes, version } = store.entry;
+    const offset = request.type === 'append' ? valueBytes : request.offset;
+    const end = offset + request.value.length;
+    if (end > LIMITS.maxValueBytes || request.value.length === 0) return undefined;
+    const value = new Uint8Array(Math.max(valueBytes, end));
+    this.changes.set(pending, new ChangedValue(value, store.entry.pin(), { bytes: request.value, offset }));
+    const condition = { type: 'version', version } as const;
+    const set = {
+      type: 'set',
+      key: request.key,
+      value,
+      lifetime: { type: 'keep' },
+      condition,
+      returnOld: false,
+    } as const;
+    this.sets.set(pending, set);
+    return set;
+  }
+
+  /** What the change is answered when its set is decided; undefined: somebody has changed the value, and it has to begin anew. */
+  answerTo(
+    pending: PendingRequest,
+    request: KeyWrite,
+    { value }: SetRequest,
+    reply: WriteReply,
+  ): WriteReply | undefined {
+    if (reply.type !== 'set') return reply;
+    this.sets.delete(pending);
+    const type = request.type === 'append' ? 'append' : 'overwrite';
+    return reply.applied ? { type, valueBytes: value.length, version: reply.version } : undefined;
+  }
+
+  /** The fragments of a request of which all are written. */
+  wholeRunOf(pending: PendingRequest, { value }: SetRequest): FragmentRun | undefined {
+    const run = this.runs.get(pending);
+    return run?.valueBytes === value.length ? run : undefined;
+  }
+
+  /** Writes the next piece, and has the request taken up again in a later turn; or fails it. The partition serves and takes writes. */
+  goOn(pending: PendingRequest, { value }: SetRequest): void {
+    const { parts } = this;
+    try {
+      parts.change(() => this.addPiece(pending, value));
+      parts.scheduler.nextTurn(() => parts.goOn(pending));
+    } catch (error) {
+      if (!(error instanceof DcacheError)) throw error;
+      this.drop(pending);
+      pending.failed(error);
+    }
+  }
+
+  /** What is still to be written of a request: that is what there has to be memory for. */
+  restOf(pending: PendingRequest, request: SetRequest): SetRequest {
+    const run = this.runs.get(pending);
+    return run === undefined ? request : { ...request, value: request.value.subarray(run.valueBytes) };
+  }
+
+  /** Inside of a change: decides the set. */
+  finish(pending: PendingRequest, request: SetRequest, run: FragmentRun): WriteReply {
+    this.runs.delete(pending);
+    return this.parts.decisions.finish(request, run);
+  }
+
+  /** Drops what has been written for requests that have been given up. The partition serves. */
+  dropSettled(): void {
+    for (const pending of [...this.runs.keys(), ...this.changes.keys()]) if (pending.settled) this.drop(pending);
+  }
+
+  /** The partition is led elsewhere. */
+  end(): void {
+    for (const change of this.changes.values()) change.letGo();
+    this.changes.clear();
+  }
+
+  private addPiece(pending: PendingRequest, value: Uint8Array): void {
+    const { store } = this.parts.primary;
+    const { request } = pending;
+    let run = this.runs.get(pending);
+    if (run === undefined && 'key' in request) {
+      run = store.beginRun(request.key, value.length, this.parts.wallMs());
+      this.runs.set(pending, run);
+    }
+    if (run === undefined) return;
+    const end = Math.min(run.valueBytes + this.parts.sizes.pieceBytes, value.length);
+    if (this.changes.get(pending)?.fillTo(end) === true) this.changes.delete(pending);
+    store.addToRun(run, value.subarray(run.valueBytes, end));
+  }
+
+  private drop(pending: PendingRequest): void {
+    const run = this.runs.get(pending);
+    this.runs.delete(pending);
+    this.changes.get(pending)?.letGo();
+    this.changes.delete(pending);
+    if (run !== undefined) this.parts.change(() => this.parts.primary.store.dropRun(run));
+  }
+}

@@ -1,0 +1,138 @@
+/** Runs scripts where their keys are led: each on a copy of its keys, and what has come of it is carried out in the same turn (docs/replication.md, I27). */
+import { bytesEqual } from '../../../base/bytes.js';
+import { slotOf } from '../../../cluster/slots.js';
+import type { ReadKey } from '../../../store/draft-store.js';
+import type { KeyRequest, KeyWrite, KvReply, KvRequest } from '../../../store/requests.js';
+import {
+  type BuiltKeys,
+  isLongScript,
+  isScripted,
+  KeyNeeded,
+  noScripts,
+  type LongScript,
+  type ScriptAnswer,
+  type ScriptedTransaction,
+} from '../../../store/scripts.js';
+import { LongScripts, tooManyChanges } from '../../data/long-scripts.js';
+import type { PendingRequest } from '../../data/pending-request.js';
+import type { PartitionServiceParts, Serving } from './partition-parts.js';
+import type { KeyedRequest } from './decisions.js';
+
+/** What scripts have in common with other requests (general-way.ts). */
+interface Way {
+  attempt(pending: PendingRequest): void;
+  waitToAttempt(pending: PendingRequest): void;
+  admits(pending: PendingRequest, write: KeyWrite, nowMs: number): boolean;
+  noteWrite(request: KeyWrite, reply: KvReply, nowMs: number): void;
+  newestOf(request: KeyedRequest): number;
+}
+
+/** What a script has done. */
+type ScriptedWrite = Extract<KeyWrite, { readonly type: 'transaction' }>;
+
+/** A script that has missed so many parts of one key does more than go down its pages: all of the key is fetched. */
+const PARTS_BEFORE_WHOLE = 8;
+
+export class PartitionScripts {
+  private readonly parts: PartitionServiceParts;
+  private readonly service: Serving;
+  private readonly way: Way;
+  private readonly long: LongScripts;
+  /** What scripts have needed that was not at hand. */
+  private readonly keysNeeded = new WeakMap<PendingRequest, readonly KeyRequest[]>();
+
+  constructor(parts: PartitionServiceParts, service: Serving, way: Way) {
+    this.parts = parts;
+    this.service = service;
+    this.way = way;
+    this.long = new LongScripts(parts.scheduler, () => service.onProgress());
+  }
+
+  /** Nothing of one that runs has happened. */
+  end(): void {
+    this.long.drop();
+  }
+
+  /**
+   * A script reads what it needs of its keys, so that a large one costs no more than a small one. What was not at hand is fetched before it runs
+   * again, whether its key was declared or built.
+   */
+  withKeysNeeded(pending: PendingRequest): KvRequest {
+    const { request } = pending;
+    if (!isScripted(request)) return request;
+    const declared = request.requests.map(({ key }): KeyRequest => ({ type: 'inspect', key }));
+    return { ...request, requests: [...declared, ...(this.keysNeeded.get(pending) ?? [])] };
+  }
+
+  private fetchPart(pending: PendingRequest, part: KeyRequest): void {
+    const before = this.keysNeeded.get(pending) ?? [];
+    const readsMuch = before.filter(({ key }) => bytesEqual(key, part.key)).length === PARTS_BEFORE_WHOLE;
+    this.keysNeeded.set(pending, [...before, part, ...(readsMuch ? [asWhole(part.key)] : [])]);
+    this.way.attempt(pending);
+  }
+
+  run(pending: PendingRequest, request: ScriptedTransaction, nowMs: number): void {
+    const { decisions, scripts } = this.parts;
+    if (scripts === undefined) return pending.failed(noScripts());
+    if (this.long.holdsUp(request)) return this.way.waitToAttempt(pending);
+    const lost = (this.keysNeeded.get(pending) ?? []).filter((part) => decisions.isAboutLost(part));
+    if (lost.length > 0) this.service.change(() => lost.forEach((part) => decisions.removeIfOver(part, nowMs)));
+    const slot = slotOf(request.key);
+    const isHere: BuiltKeys = (key) => slotOf(key) === slot;
+    const read: ReadKey = (part) => {
+      if (decisions.segmentsNeeded(part).length > 0 || decisions.isAboutLost(part)) throw new KeyNeeded(part.key, part);
+      return decisions.read(part, nowMs);
+    };
+    const isLong = isLongScript(request);
+    let answer: (ScriptAnswer & Partial<ReturnType<LongScript['effects']>>) | undefined;
+    try {
+      if (isLong) answer = this.long.take(pending, request, () => scripts.beginLong(request, read, nowMs, isHere));
+      else {
+        scripts.begin(read, nowMs, isHere, this.parts.knowsCollections());
+        answer = scripts.run(request.script, request.requests);
+      }
+    } catch (error) {
+      if (!(error instanceof KeyNeeded)) throw error;
+      return this.fetchPart(pending, error.part);
+    }
+    if (answer === undefined) return this.way.waitToAttempt(pending);
+    const { told, events = [], isStopped } = answer;
+    const done: KvReply = { type: 'transaction', replies: [], told };
+    if (isStopped) return pending.done(done);
+    const { unchanged = scripts.seen, requests = scripts.changes() } = answer;
+    const refusal = isLong ? tooManyChanges(requests.length) : undefined;
+    if (refusal !== undefined) return pending.failed(refusal);
+    // It leaves out what it has deleted without finding it.
+    if (isLong) decisions.forgetMisses();
+    const missing = requests.find((part) => decisions.segmentsNeeded(part).length > 0);
+    if (missing !== undefined) return this.fetchPart(pending, missing);
+    const write = { type: 'transaction', key: request.key, unchanged, requests, events } as const;
+    this.carryOutScript(pending, write, done, nowMs);
+  }
+
+  /** @param write what it has done @param done what it is answered then */
+  private carryOutScript(pending: PendingRequest, write: ScriptedWrite, done: KvReply, nowMs: number): void {
+    const { primary, decisions, scheduler } = this.parts;
+    if (!this.way.admits(pending, write, nowMs)) return;
+    const { result, index } = this.service.change(() => {
+      primary.store.tick(nowMs, 0);
+      return decisions.write(this.parts.pack(write));
+    }, true);
+    if (result.type === 'transaction' && result.replies === null) {
+      // One of its keys had to go, to make room or since its time was over.
+      return scheduler.nextTurn(() => this.way.attempt(pending));
+    }
+    if (index > 0) pending.exposed = true;
+    // A long one does not name all that it has looked at.
+    if (isLongScript(pending.request)) this.parts.holds?.recalls.spreadToAll();
+    this.way.noteWrite(write, result, nowMs);
+    const answer = result.type === 'transaction' ? done : result;
+    const lookedAt = index > 0 ? index : isLongScript(pending.request) ? primary.lastIndex : this.way.newestOf(write);
+    this.service.respond(pending, answer, lookedAt, index > 0);
+    if (index > 0) pending.onPlaced();
+  }
+}
+
+function asWhole(key: Uint8Array): KeyRequest {
+  return { type: 'get', key, hash: { type: 'any' } };
+}

@@ -1,0 +1,314 @@
+/**
+ * Answers the requests for one partition while this node is its primary (docs/replication.md). Gets and sets of small values are decided here, all others
+ * in general-way.ts.
+ *
+ * A request is decided in one turn on the newest state, committed or not, and its answer waits until everything that it looked
+ * at is committed (I7). An answer without a command of its own also needs the lease, which is looked at after the value has been
+ * taken (I4 e); one with a command has been acknowledged by all members, so no other primary was serving by then. A primary
+ * without other members needs the lease for every answer.
+ *
+ * When the primaryship ends, requests that were not decided go back to the router; of those with an entry in the log nobody here can say what
+ * will become of them. Before a planned hand-over the partition is drained, so that there are none: what would change something waits, until
+ * everything that has is committed and answered.
+ */
+import { assert } from '../../../base/assert.js';
+import type { ByteSlab } from '../../../base/bytes.js';
+import { asDcacheError, DcacheError } from '../../../base/errors.js';
+import { expiryOf, storedExpiry } from '../../../store/commands/write-options.js';
+import { releaseReply, type GetReply, type GetRequest, type KeyWrite, type KvReply } from '../../../store/requests.js';
+import { KeyNews } from '../../../store/watch/key-news.js';
+import { KeyWatch } from '../../../store/watch/key-watch.js';
+import { areOver, NO_RECALLS } from '../../../store/watch/recalls.js';
+import { SMALL_SET_BYTES } from '../../../store/write-cost.js';
+import type { PendingRequest } from '../../data/pending-request.js';
+import { PIECE_SIZES } from '../../data/piece-sizes.js';
+import { GeneralWay } from './general-way.js';
+import type { Holdable } from './near-holds.js';
+import type { PartitionServiceParts, Serving } from './partition-parts.js';
+import type { PartitionUpkeep } from './partition-upkeep.js';
+import type { LedPartition } from '../replica.js';
+
+type SetRequest = Extract<KeyWrite, { readonly type: 'set' }>;
+
+interface Waiting {
+  readonly pending: PendingRequest;
+  readonly resume: () => void;
+}
+
+export class PartitionService implements Serving {
+  readonly primary: LedPartition;
+  readonly news: KeyNews;
+  /** What is done that no request asks for. */
+  readonly upkeep: PartitionUpkeep;
+  /** Taken in so far. Only read by others, as the next two. */
+  requests = 0;
+  isDraining = false;
+  hasEnded = false;
+  private readonly parts: PartitionServiceParts;
+  private readonly general: GeneralWay;
+  /** Those that are decided and wait for a commit: by the index that they rest on, equal ones in the order in which they came. */
+  private decided: PendingRequest[] = [];
+  private waiting: Waiting[] = [];
+
+  constructor(parts: PartitionServiceParts) {
+    this.parts = parts;
+    this.primary = parts.primary;
+    this.news = new KeyNews(parts.watch ?? new KeyWatch(), parts.holds);
+    // Whoever waits here already has heard nothing of what the primary before has done (I24).
+    this.news.onAllChanged();
+    this.general = new GeneralWay(parts, this);
+    this.upkeep = this.general.upkeep;
+  }
+
+  /** Whether a request waits for something else than its commit. */
+  get isWaiting(): boolean {
+    return this.waiting.length > 0;
+  }
+
+  /**
+   * The answer to a read that waits for nothing, neither rebuilt segments nor a commit nor the lease. Undefined: `execute` finds out what it
+   * waits for. Nothing happens between two lines here, so the lease may be looked at first.
+   * @param slab for values, which the caller soon drops
+   */
+  readAtOnce({ key, range, hash, notesMiss }: GetRequest, slab: ByteSlab): GetReply | undefined {
+    const { primary, lease, confirmation, wallMs } = this.parts;
+    const isPlain = (range ?? hash ?? notesMiss) === undefined && confirmation === undefined;
+    if (!isPlain || this.hasEnded || !primary.serving || !lease.isHeld) return undefined;
+    const { store } = primary;
+    const tag = store.partition.keyTag(key);
+    if (this.parts.holds?.recalls.concern(tag) === true) return undefined;
+    if (primary.uncommittedIndexOf(tag) > primary.commitIndex) return undefined;
+    const found = store.glance(key);
+    if (found === 'unsure') return undefined;
+    if (found === 'miss') {
+      this.requests++;
+      return { type: 'get', value: null, version: 0 };
+    }
+    const { entry } = store;
+    const { expiresAtMs } = entry;
+    if (expiresAtMs > 0 && expiresAtMs <= Math.max(wallMs(), store.clockMs)) return undefined;
+    this.requests++;
+    store.touchTag(entry.tag);
+    return { type: 'get', value: entry.copyOfValue(slab), version: entry.version };
+  }
+
+  execute(pending: PendingRequest): void {
+    const { request } = pending;
+    this.requests++;
+    if (request.type !== 'set' || !this.writeAtOnce(pending, request)) this.general.execute(pending);
+  }
+
+  /**
+   * A set of a small value without conditions, that nobody listens to and nothing holds up: one look-up, one check of memory, one record. False: it is no
+   * such set, and nothing has happened. Log and segments get the bytes that the general way would write.
+   */
+  private writeAtOnce(pending: PendingRequest, request: SetRequest): boolean {
+    const { primary, parts } = this;
+    const { key, value, lifetime } = request;
+    const hasOwnEnd = lifetime.type === 'forever' || lifetime.type === 'ttl';
+    const isSmall = value.length <= (parts.pieceSizes ?? PIECE_SIZES).largeValueBytes;
+    if (request.condition.type !== 'always' || request.returnOld || !hasOwnEnd || !isSmall) return false;
+    if (pending.settled || this.hasEnded || this.isDraining || this.news.isWanted || parts.isHindered()) return false;
+    if (!primary.serving) return false;
+    const { store, memory } = primary;
+    if (primary.isFull || !memory.hasRoomFor(SMALL_SET_BYTES + key.length + value.length)) return false;
+    const nowMs = parts.wallMs();
+    if (!store.maySetAtOnce(key, value.length, nowMs)) return false;
+    const { value: stored, isPacked = false } = parts.pack(request) as SetRequest;
+    parts.decisions.misses.forget(key);
+    store.cap.knowsCollections ||= parts.knowsCollections();
+    const { result: version, index } = primary.change(() => {
+      const timeMs = store.advanceClock(nowMs);
+      const expiresAtMs = lifetime.type === 'ttl' ? storedExpiry(expiryOf(lifetime, undefined, timeMs)) : 0;
+      const next = primary.nextVersion(store.entry.tag);
+      store.setAtOnce(key, stored, next, expiresAtMs, isPacked);
+      return next;
+    });
+    parts.onChanged();
+    pending.exposed = true;
+    this.answerFrom(pending, { type: 'set', applied: true, version, old: null }, index, true);
+    pending.onPlaced();
+    return true;
+  }
+
+  /** Something is committed, the lease or the roles have changed, or time has passed: what waited may go on. */
+  onProgress(): void {
+    if (this.hasEnded) return;
+    const { commitIndex } = this.primary;
+    this.news.onCommitted(commitIndex);
+    const { decided } = this;
+    let count = 0;
+    while ((decided[count]?.restsOn ?? Infinity) <= commitIndex) count++;
+    if (count > 0) for (const pending of decided.splice(0, count)) this.answer(pending);
+    const { waiting } = this;
+    if (waiting.length === 0) return;
+    this.waiting = [];
+    for (const { pending, resume } of waiting) if (!pending.settled) resume();
+  }
+
+  respond(pending: PendingRequest, reply: KvReply, index: number, hasCommand: boolean): void {
+    pending.recalls = this.parts.holds?.recallsFor(pending.request) ?? NO_RECALLS;
+    this.answerFrom(pending, reply, index, hasCommand);
+  }
+
+  private answerFrom(pending: PendingRequest, reply: KvReply, index: number, hasCommand: boolean): void {
+    pending.decided = reply;
+    pending.restsOn = index;
+    pending.hasCommand = hasCommand;
+    if (index <= this.primary.commitIndex) this.answer(pending);
+    else this.putOff(pending);
+  }
+
+  private putOff(pending: PendingRequest): void {
+    const { decided } = this;
+    let at = decided.length;
+    while (at > 0 && (decided[at - 1]?.restsOn ?? 0) > pending.restsOn) at--;
+    if (at === decided.length) decided.push(pending);
+    else decided.splice(at, 0, pending);
+  }
+
+  /**
+   * All that the answer rests on is committed. What is not in the log is decided again if it cannot be answered now.
+   * @param isConfirmed the other members have said since that this node leads (read-confirmation.ts)
+   */
+  private answer(pending: PendingRequest, isConfirmed = false): void {
+    const { primary, lease } = this.parts;
+    const { decided: reply, recalls } = pending;
+    if (reply === undefined) assert(false, 'what is answered has been decided');
+    if (pending.settled) return releaseReply(reply);
+    if (recalls.length > 0 && !areOver(recalls)) return this.putOff(pending);
+    // Who ends all keys must not see them again after a power cut (I32).
+    const waitsForDisks = pending.request.type === 'flush' && primary.durableIndex < pending.restsOn;
+    if (waitsForDisks) return this.answerLater(pending);
+    const needsLease = !pending.hasCommand || primary.isAlone;
+    if (!primary.serving || (needsLease && !lease.isHeld)) {
+      if (pending.exposed) this.answerLater(pending);
+      else this.decideAgain(pending, reply);
+    } else if (needsLease && !isConfirmed && this.parts.confirmation !== undefined) {
+      this.confirm(pending, reply, this.parts.confirmation);
+    } else pending.done(reply);
+  }
+
+  private answerLater(pending: PendingRequest): void {
+    this.wait(pending, () => this.answer(pending));
+  }
+
+  private decideAgain(pending: PendingRequest, reply: KvReply): void {
+    releaseReply(reply);
+    if (pending.settled) return;
+    if (this.hasEnded) this.giveUp(pending);
+    else this.general.waitToAttempt(pending);
+  }
+
+  private confirm(
+    pending: PendingRequest,
+    reply: KvReply,
+    by: NonNullable<PartitionServiceParts['confirmation']>,
+  ): void {
+    by.confirm((isConfirmed) => {
+      if (isConfirmed && !this.hasEnded) this.answer(pending, true);
+      else if (pending.exposed && !this.hasEnded) this.answerLater(pending);
+      else this.decideAgain(pending, reply);
+    });
+  }
+
+  // ------------------------------------------------------------------ for the general way
+
+  change<Result>(work: () => Result, isOneStep = false): { readonly result: Result; readonly index: number } {
+    const { primary } = this;
+    const { store } = primary;
+    store.cap.knowsCollections ||= this.parts.knowsCollections();
+    store.values.news = this.news;
+    const changed = primary.change(work, isOneStep);
+    this.news.onLogged(changed.index);
+    if (changed.index > 0) this.parts.onChanged();
+    return changed;
+  }
+
+  rebuild(pending: PendingRequest, numbers: readonly number[], resume: () => void): void {
+    const { rebuilder, position } = this.parts;
+    rebuilder.rebuild(position, numbers).then(
+      () => {
+        if (!pending.settled) resume();
+      },
+      (error: unknown) => {
+        const { message } = asDcacheError(error);
+        pending.failed(
+          pending.exposed ? new DcacheError('OUTCOME_UNKNOWN', message, { cause: error }) : asDcacheError(error),
+        );
+      },
+    );
+  }
+
+  wait(pending: PendingRequest, resume: () => void): void {
+    const shortage = pending.exposed ? undefined : this.parts.shortage();
+    if (shortage !== undefined) pending.failed(shortage);
+    else this.waiting.push({ pending, resume });
+  }
+
+  giveUp(pending: PendingRequest): void {
+    const message = 'the primary of the key changed while the write was under way; it may or may not be done';
+    if (pending.exposed) pending.failed(new DcacheError('OUTCOME_UNKNOWN', message));
+    else this.parts.giveBack(pending);
+  }
+
+  // ------------------------------------------------------------------ near caches
+
+  /** Whether near caches may be promised anything now. */
+  get mayPromise(): boolean {
+    return this.parts.primary.serving && !this.isDraining && !this.hasEnded;
+  }
+
+  /** Of a key for which `readAtOnce` has just had an answer. */
+  holdable(key: Uint8Array): Holdable | undefined {
+    const { primary, holds, wallMs } = this.parts;
+    const { store } = primary;
+    store.values.news = this.news;
+    const endMs = store.glance(key) === 'hit' ? store.entry.expiresAtMs : 0;
+    const ttlMs = endMs === 0 ? 0 : Math.max(1, endMs - wallMs());
+    return holds && { holds, tag: store.partition.keyTag(key), ttlMs };
+  }
+
+  // ------------------------------------------------------------------ the end of the office
+
+  /** Begins no change any more, until `resume`. */
+  drain(): void {
+    this.isDraining = true;
+    this.parts.holds?.recallAll();
+  }
+
+  /** The hand-over that it was drained for is over, or has been given up. */
+  resume(): void {
+    if (!this.isDraining) return;
+    this.isDraining = false;
+    this.onProgress();
+  }
+
+  /** Nothing is uncommitted, and nobody waits to hear what became of a change. */
+  get isDrained(): boolean {
+    const { primary } = this;
+    const open = [...this.decided, ...this.waiting.map(({ pending }) => pending)];
+    const waits = open.some(({ exposed, settled }) => exposed && !settled);
+    return primary.commitIndex >= primary.lastIndex && !waits && !this.general.flushes.isUnderWay;
+  }
+
+  /** Lets go of what is kept for requests whose time has run out. To be called now and then. */
+  forgetSettled(): void {
+    if (this.decided.some(({ settled }) => settled)) {
+      for (const { settled, decided } of this.decided) if (settled && decided !== undefined) releaseReply(decided);
+      this.decided = this.decided.filter(({ settled }) => !settled);
+    }
+    this.general.forgetSettled();
+  }
+
+  /** This node is not the primary any more. */
+  end(): void {
+    this.hasEnded = true;
+    this.parts.holds?.recallAll();
+    this.general.end();
+    const waiting = this.waiting.splice(0).map(({ pending }) => pending);
+    const decided = this.decided.splice(0);
+    for (const { decided: reply } of decided) if (reply !== undefined) releaseReply(reply);
+    for (const pending of [...waiting, ...decided]) if (!pending.settled) this.giveUp(pending);
+  }
+}

@@ -1,0 +1,196 @@
+/**
+ * Scripts on the node that leads, in raft mode: they run on a copy of what has been applied here, and what they have done is proposed as a
+ * transaction, on condition that its keys are still as the scripts have seen them. If they are not, the scripts run again.
+ *
+ * Scripts that wait for the same keys run one after the other on one copy, and are one transaction: so many of them take no more rounds of the
+ * log than one.
+ */
+import { toLatin1 } from '../../base/bytes.js';
+import type { DcacheError } from '../../base/errors.js';
+import { LIMITS } from '../../base/limits.js';
+import type { ReadKey } from '../../store/draft-store.js';
+import { withLastDeletes } from '../../store/last-deletes.js';
+import { type Caller, type KeyEvent, type KvReply, type KvRequest, requestBytes } from '../../store/requests.js';
+import { isLongScript, type ScriptedTransaction, type ScriptEngine } from '../../store/scripts.js';
+import type { LongScripts } from '../data/long-scripts.js';
+import type { PendingRequest } from '../data/pending-request.js';
+
+export type PendingScript = PendingRequest<ScriptedTransaction>;
+
+export interface ScriptPathParts {
+  readonly engine: ScriptEngine;
+  readonly long: LongScripts;
+  /** Of the entry that will be applied next. */
+  nextIndex(): number;
+  readonly read: ReadKey;
+  /** The leader's word for what time it is. */
+  readonly timeMs: () => number;
+  /** As the store's `MemoryRules` say. */
+  knowsCollections(): boolean;
+  /** Ahead of the writes that wait to be proposed. */
+  propose(request: KvRequest, timeoutMs: number, caller: Caller): void;
+}
+
+type Transaction = Extract<KvRequest, { readonly type: 'transaction' }>;
+
+/** Scripts that have keys in common. */
+interface Group {
+  readonly keys: Set<string>;
+  readonly scripts: PendingScript[];
+}
+
+/** Scripts of one transaction. */
+const MOST_TOGETHER = 256;
+
+export class ScriptPath {
+  private readonly parts: ScriptPathParts;
+  private waiting: PendingScript[] = [];
+  /** Keys of scripts whose transaction is under way. */
+  private readonly busy = new Set<string>();
+  private overtaken = false;
+
+  constructor(parts: ScriptPathParts) {
+    this.parts = parts;
+  }
+
+  /** Somebody else has written to the keys of a script meanwhile. It runs next when nothing is under way, so that this ends. */
+  get isOvertaken(): boolean {
+    return (this.overtaken || this.parts.long.isReady) && this.waiting.length > 0;
+  }
+
+  add(pending: PendingScript): void {
+    this.waiting.push(pending);
+  }
+
+  /** Takes back everything that is not under way. */
+  takeWaiting(): PendingScript[] {
+    this.parts.long.drop();
+    return this.waiting.splice(0);
+  }
+
+  /** Runs those whose keys are free. */
+  run(): void {
+    if (this.waiting.length === 0) return;
+    this.overtaken = false;
+    // What it has done has to be first in the log.
+    if (this.goOnWithLong()) return;
+    for (const group of this.takeGroups()) this.runTogether(group);
+  }
+
+  /** Whether what a long script has done has been proposed. */
+  private goOnWithLong(): boolean {
+    const { engine, read, timeMs, long } = this.parts;
+    const pending = this.waiting.find(
+      ({ request, settled }) => isLongScript(request) && !settled && !long.holdsUp(request),
+    );
+    if (pending === undefined) return false;
+    const { request } = pending;
+    const done = long.take(pending, request, () => engine.beginLong(request, read, timeMs()));
+    if (done === undefined) return false;
+    this.waiting = this.waiting.filter((each) => each !== pending);
+    const { told, unchanged, requests, events = [] } = done;
+    const write = {
+      type: 'transaction',
+      key: request.key,
+      unchanged,
+      ...withLastDeletes(requests),
+      events,
+      atIndex: this.parts.nextIndex(),
+    } as const;
+    this.propose({ keys: new Set(keysOf(pending)), scripts: [pending] }, write, [
+      { type: 'transaction', replies: [], told },
+    ]);
+    return true;
+  }
+
+  private takeGroups(): ReadonlySet<Group> {
+    const groups = new Set<Group>();
+    const groupOf = new Map<string, Group>();
+    const left: PendingScript[] = [];
+    // What comes later for the same keys waits behind it.
+    const heldUp = new Set<string>();
+    for (const pending of this.waiting) {
+      if (pending.settled) continue;
+      if (isLongScript(pending.request) || this.parts.long.holdsUp(pending.request)) {
+        left.push(pending);
+        continue;
+      }
+      const keys = keysOf(pending);
+      const found = new Set(keys.flatMap((key) => groupOf.get(key) ?? []));
+      const [group = { keys: new Set<string>(), scripts: [] }] = found;
+      const isHeldUp = keys.some((key) => this.busy.has(key) || heldUp.has(key));
+      if (isHeldUp || found.size > 1 || group.scripts.length >= MOST_TOGETHER) {
+        for (const key of keys) heldUp.add(key);
+        left.push(pending);
+        continue;
+      }
+      groups.add(group);
+      group.scripts.push(pending);
+      for (const key of keys) {
+        group.keys.add(key);
+        groupOf.set(key, group);
+      }
+    }
+    this.waiting = left;
+    return groups;
+  }
+
+  private runTogether({ keys, scripts }: Group): void {
+    const { engine, read, timeMs } = this.parts;
+    engine.begin(read, timeMs(), undefined, this.parts.knowsCollections());
+    const answers: KvReply[] = [];
+    const events: KeyEvent[] = [];
+    for (const [place, pending] of scripts.entries()) {
+      const answer = engine.run(pending.request.script, pending.request.requests);
+      const reply: KvReply = { type: 'transaction', replies: [], told: answer.told };
+      if (answer.isStopped) {
+        pending.done(reply);
+        return this.runTogether({ keys, scripts: scripts.toSpliced(place, 1) });
+      }
+      answers.push(reply);
+      for (const event of answer.events ?? []) events.push(event);
+    }
+    const { key } = scripts[0]?.request ?? {};
+    if (key === undefined) return;
+    const request = { type: 'transaction', key, events, unchanged: engine.seen, requests: engine.changes() } as const;
+    if (scripts.length > 1 && requestBytes(request) > LIMITS.maxTransactionBytes) {
+      const half = scripts.length >> 1;
+      this.waiting.unshift(...scripts.slice(half));
+      return this.runTogether({ keys, scripts: scripts.slice(0, half) });
+    }
+    this.propose({ keys, scripts }, request, answers);
+  }
+
+  private propose({ keys, scripts }: Group, request: Transaction, answers: readonly KvReply[]): void {
+    const settle = (each: (pending: PendingScript, place: number) => void): void => {
+      for (const key of keys) this.busy.delete(key);
+      scripts.forEach(each);
+    };
+    if (request.unchanged.length === 0) return settle((pending, place) => pending.done(answers[place]!));
+    for (const key of keys) this.busy.add(key);
+    for (const pending of scripts) pending.exposed = true;
+    const timeoutMs = Math.max(...scripts.map((pending) => pending.timeoutMs));
+    this.parts.propose(request, timeoutMs, {
+      onReply: (reply) => {
+        const isDone = reply.type === 'transaction' && reply.replies !== null;
+        settle((pending, place) => {
+          if (isDone) pending.done(answers[place]!);
+          else pending.exposed = false;
+        });
+        if (isDone) return;
+        this.overtaken = true;
+        this.waiting.unshift(...scripts);
+      },
+      onFailure: (error: DcacheError) => settle((pending) => pending.failed(error)),
+    });
+  }
+}
+
+/** One that waits is looked at in every turn. */
+const KEYS = new WeakMap<PendingScript, readonly string[]>();
+
+function keysOf(pending: PendingScript): readonly string[] {
+  const keys = KEYS.get(pending) ?? pending.request.requests.map(({ key }) => toLatin1(key));
+  KEYS.set(pending, keys);
+  return keys;
+}

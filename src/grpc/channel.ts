@@ -1,0 +1,161 @@
+/** Options and connection of grpc-js channels and servers, the same everywhere. */
+import {
+  connectivityState,
+  credentials,
+  Client,
+  Server,
+  Metadata,
+  type ChannelCredentials,
+  type ChannelOptions,
+} from '@grpc/grpc-js';
+import { parseAddress } from '../base/address.js';
+import { DcacheError, reasonOf, UnsafeAddress } from '../base/errors.js';
+import { clearTimeout, nowMs, setTimeout } from '../system/real-timers.js';
+import { PLAIN, type Dialer } from '../security/dialer.js';
+import { targetOf } from './address-resolver.js';
+import { WINDOW_BYTES, widenStreamWindows } from './session-server.js';
+
+/** Times in ms. A node that is silent for keepalive time + timeout is taken for dead. */
+const KEEPALIVE_MS = 2_000;
+const KEEPALIVE_TIMEOUT_MS = 2_000;
+/**
+ * What a node allows its clients. They have work of their own, which may keep their event loop for seconds (64 MiB written at once on
+ * a busy machine do), and to be cut off then would leave writes unknown. One that dies closes its connection; this is for lost machines.
+ */
+const CLIENT_KEEPALIVE_TIMEOUT_MS = 20_000;
+
+/** A timer that is later than this was kept from being on time. */
+const BUSY_MS = 50;
+
+export function channelOptions(maxMessageBytes: number): ChannelOptions {
+  return {
+    'grpc.max_receive_message_length': maxMessageBytes,
+    'grpc.max_send_message_length': maxMessageBytes,
+    'grpc.keepalive_time_ms': KEEPALIVE_MS,
+    'grpc.keepalive_timeout_ms': KEEPALIVE_TIMEOUT_MS,
+    'grpc.keepalive_permit_without_calls': 1,
+    'grpc.initial_reconnect_backoff_ms': 100,
+    'grpc.max_reconnect_backoff_ms': 1_000,
+    'grpc-node.flow_control_window': WINDOW_BYTES,
+    'grpc.enable_retries': 0,
+    // Else calls keep what they send until they are answered, retries or not, and say that it has left.
+    'grpc.per_rpc_retry_buffer_size': 0,
+    'grpc.enable_http_proxy': 0,
+    'grpc.enable_channelz': 0,
+    'grpc.service_config_disable_resolution': 1,
+    'grpc.use_local_subchannel_pool': 1,
+  };
+}
+
+export function openChannel(address: string, maxMessageBytes: number, dialer: Dialer = PLAIN): Client {
+  const obstacle = { told: '' };
+  const client = new Client(
+    targetOf(address),
+    credentialsOf(dialer, address, obstacle),
+    channelOptions(maxMessageBytes),
+  );
+  obstacles.set(client, obstacle);
+  return client;
+}
+
+const WANTS_TLS =
+  'it ends connections without a word, as a port does that wants TLS: name the authority of the nodes, with --tls-ca FILE or the option `tls`';
+
+/** What has kept the channels of this process from a connection, last. */
+const obstacles = new WeakMap<Client, { told: string }>();
+
+/** grpc-js makes the connection, and `dialer` makes it safe: it knows what to show, and to which nodes no TLS can be spoken yet. */
+function credentialsOf(dialer: Dialer, address: string, obstacle: { told: string }): ChannelCredentials {
+  const own = credentials.createInsecure();
+  const { host = '', port = 0 } = parseAddress(address) ?? {};
+  const { callHeaders = {} } = dialer;
+  const ofCalls = credentials.createFromMetadataGenerator((_, done) =>
+    done(null, Metadata.fromHttp2Headers(callHeaders)),
+  );
+  const connector: ReturnType<ChannelCredentials['_createSecureConnector']> = {
+    connect: async (socket) => {
+      socket.once('close', () => {
+        if (socket.bytesRead === 0) obstacle.told = WANTS_TLS;
+      });
+      const safe = await dialer.secure(socket, host, port, ['h2']).catch((error: unknown) => {
+        obstacle.told = `no safe connection: ${reasonOf(error)}`;
+        throw error;
+      });
+      if (safe !== socket) {
+        const onEnded = (): void => {
+          if (safe.bytesRead === 0) obstacle.told = whyRefused(dialer);
+        };
+        // What fails is told before the connection has closed.
+        safe.once('error', onEnded).once('close', onEnded);
+      }
+      return { socket: safe, secure: safe !== socket };
+    },
+    waitForReady: () => Promise.resolve(),
+    getCallCredentials: () => (dialer.callHeaders === undefined ? credentials.createEmpty() : ofCalls),
+    destroy: () => undefined,
+  };
+  return Object.assign(own, { _createSecureConnector: () => connector, _equals: (other: object) => other === own });
+}
+
+/** Of a connection that was safe, and on which nothing was said. */
+function whyRefused({ flaw }: Dialer): string {
+  if (flaw === undefined) return 'it refuses this end, and its log says why';
+  return `it refuses the certificate of this end, which ${flaw}`;
+}
+
+/** @param side who connects to it, and so how long it may be silent */
+export function createGrpcServer(maxMessageBytes: number, side: 'clients' | 'nodes'): Server {
+  const options = channelOptions(maxMessageBytes);
+  if (side === 'clients') options['grpc.keepalive_timeout_ms'] = CLIENT_KEEPALIVE_TIMEOUT_MS;
+  const server = new Server(options);
+  widenStreamWindows(server);
+  return server;
+}
+
+/** Nobody refuses the connection, and nobody has answered yet: a node that is busy does so as well as a machine that is gone. */
+export class SilentAddress extends DcacheError {
+  constructor(address: string, timeoutMs: number) {
+    super('UNREACHABLE', `nobody has answered at ${address} within ${timeoutMs} ms`);
+  }
+}
+
+/** Why a channel has no connection, if more is known than that nobody answers. */
+export function whyUnsafe(client: Client, address: string): UnsafeAddress | undefined {
+  const told = obstacles.get(client)?.told ?? '';
+  return told === '' ? undefined : new UnsafeAddress(address, told);
+}
+
+/**
+ * Resolves when the channel is connected. Rejects with UNREACHABLE as soon as an attempt to connect has failed, and with SilentAddress
+ * when none has ended within `timeoutMs`. Time in which the program was busy with something else does not count.
+ */
+export function waitUntilReady(client: Client, address: string, timeoutMs: number): Promise<void> {
+  const channel = client.getChannel();
+  return new Promise((resolve, reject) => {
+    let timer: NodeJS.Timeout | undefined;
+    const end = (error?: DcacheError): void => {
+      clearTimeout(timer);
+      timer = undefined;
+      if (error === undefined) resolve();
+      else reject(error);
+    };
+    const wait = (ms: number): void => {
+      const dueMs = nowMs() + ms;
+      timer = setTimeout(() => {
+        const lateMs = nowMs() - dueMs;
+        if (lateMs > BUSY_MS) wait(Math.min(lateMs, timeoutMs));
+        else end(new SilentAddress(address, timeoutMs));
+      }, ms);
+    };
+    const look = (): void => {
+      if (timer === undefined) return;
+      const state = channel.getConnectivityState(true);
+      if (state === connectivityState.READY) end();
+      else if (state === connectivityState.TRANSIENT_FAILURE || state === connectivityState.SHUTDOWN)
+        end(whyUnsafe(client, address) ?? new DcacheError('UNREACHABLE', `nobody answers at ${address}`));
+      else channel.watchConnectivityState(state, Infinity, look);
+    };
+    wait(timeoutMs);
+    look();
+  });
+}

@@ -1,0 +1,382 @@
+/** The client port: Kv and Cluster, what gRPC tools ask for, and links of our own clients. Thin: translates requests and answers. */
+import type {
+  Metadata,
+  sendUnaryData,
+  Server,
+  ServerDuplexStream,
+  ServerUnaryCall,
+  ServerWritableStream,
+} from '@grpc/grpc-js';
+import type { ScrubProgress, ScrubRun } from '../actors/data/data-plane.js';
+import type { DataPeer } from '../actors/ecc/ports.js';
+import type { RpcServer } from '../actors/rpc-server.js';
+import { assert } from '../base/assert.js';
+import { asDcacheError } from '../base/errors.js';
+import { LIMITS } from '../base/limits.js';
+import { errorFields, type Logger } from '../base/log.js';
+import type { GroupLossReport } from '../cluster/loss-report.js';
+import type { MapReport } from '../cluster/map-report.js';
+import type { Role } from '../cluster/users.js';
+import { type Access, type Identity, Visitor } from '../service/access.js';
+import { type NodeActivity, visibleTo } from '../reports/activity/node-activity.js';
+import type { Connected } from '../reports/activity/connected-clients.js';
+import type { ClusterAdmin } from '../service/cluster-admin.js';
+import type { ClusterReport, EccNodeReport, NodeReport } from '../reports/cluster-report.js';
+import type { PubSub } from '../links/pubsub/pubsub.js';
+import { visitorWith } from '../security/basic-login.js';
+import { OPEN_PORT, type PortGuard } from '../security/port-guard.js';
+import { ClientLinks } from '../links/forwarding/client-links.js';
+import { createGrpcServer } from './channel.js';
+import {
+  type AcceptLossRequest,
+  type ActivityRequest,
+  type AddNodeRequest,
+  ClusterDefinition,
+  type EccStatus,
+  type FindScriptRequest,
+  type GroupLoss,
+  type MapResponse,
+  type NodeActivityRequest,
+  type NodeActivityResponse,
+  type NodeStatusResponse,
+  type RemoveNodeRequest,
+  type RemoveUserRequest,
+  type RestartNodeRequest,
+  type SetPersistRequest,
+  type StopClusterRequest,
+  type ScrubRequest,
+  type ScrubResponse,
+  type SetUserRequest,
+  type StatusResponse,
+} from './generated/dcache/v1/cluster.js';
+import { KvDefinition, type SessionResponse } from './generated/dcache/v1/kv.js';
+import { replyMessage, type ReplyMessage, type WireReply, writeReply } from './kv-replies.js';
+import { readRequest, type WireRequest } from './kv-requests.js';
+import { bindGrpcServer, closeGrpcServer, identityOf } from './server-connections.js';
+import { decodeRequest, serviceDefinition, undecodedDefinition } from './service-definition.js';
+import { SessionServer } from './session-server.js';
+import type { LargeValueBudgets } from './session-uploads.js';
+import { toGrpcStatus } from './status.js';
+import { addToolServices } from './tool-services.js';
+import { readUserSetting, writeUserReport } from './user-messages.js';
+
+type Unary<Request, Response> = (call: ServerUnaryCall<Request, Response>, answer: sendUnaryData<Response>) => void;
+
+type StreamCall = ServerDuplexStream<Buffer, SessionResponse> | ServerWritableStream<ScrubRequest, ScrubResponse>;
+
+/** Of requests with a call of their own, beside the Session. */
+type RpcKind = Exclude<WireRequest['$case'], 'newer' | 'changeHash'>;
+type RequestOf<Kind extends RpcKind> = Extract<WireRequest, { $case: Kind }>;
+
+export class ClientServer {
+  private readonly server: Server;
+  private readonly service: RpcServer;
+  private readonly admin: ClusterAdmin;
+  private readonly logger: Logger;
+  private readonly sessions = new Set<SessionServer>();
+  private readonly budgets: LargeValueBudgets;
+  private readonly linkPeer: DataPeer | undefined;
+  private readonly guard: PortGuard;
+  private readonly links: ClientLinks;
+
+  /**
+   * @param budgets of the node, for large values on their way in. @param linkPeer this node, if it takes forwarding links: other nodes are
+   * told on their sessions. @param pubSub hears what other nodes publish
+   */
+  constructor(
+    service: RpcServer,
+    admin: ClusterAdmin,
+    budgets: LargeValueBudgets,
+    logger: Logger,
+    linkPeer?: DataPeer,
+    guard: PortGuard = OPEN_PORT,
+    pubSub?: PubSub,
+  ) {
+    this.guard = guard;
+    this.links = new ClientLinks(service, logger, pubSub);
+    this.service = service;
+    this.admin = admin;
+    this.budgets = budgets;
+    this.logger = logger;
+    this.linkPeer = linkPeer;
+    this.server = createGrpcServer(LIMITS.maxClientMessageBytes, 'clients');
+    this.addKv();
+    this.addCluster();
+    addToolServices(this.server, service);
+  }
+
+  /** Resolves with the port. Rejects with PORT_IN_USE or CONFIG_INVALID. */
+  listen(address: string): Promise<number> {
+    return bindGrpcServer(this.server, address, '--listen', this.guard, (socket, identity) => {
+      this.links.take(socket, identity);
+    });
+  }
+
+  /** Requests under way are answered, for at most `graceMs`. */
+  close(graceMs: number): Promise<void> {
+    for (const session of this.sessions) session.shutDown();
+    void this.links.close(graceMs);
+    return closeGrpcServer(this.server, graceMs);
+  }
+
+  private addKv(): void {
+    const kv =
+      <Kind extends RpcKind>(kind: Kind): Unary<Buffer, ReplyMessage<Kind>> =>
+      (call, answer) =>
+        this.serve(kind, answer, async () => {
+          const value = decodeRequest<unknown>(KvDefinition.methods[kind].requestType, call.request);
+          const request = { $case: kind, value } as RequestOf<Kind>; // one union member, by construction
+          return replyMessage(kind, await this.execute(request, await this.visitorOf(call), call));
+        });
+
+    this.server.addService(undecodedDefinition(KvDefinition), {
+      get: kv('get'),
+      set: kv('set'),
+      delete: kv('delete'),
+      inspect: kv('inspect'),
+      expire: kv('expire'),
+      increment: kv('increment'),
+      add: kv('add'),
+      append: kv('append'),
+      overwrite: kv('overwrite'),
+      transaction: kv('transaction'),
+      scan: kv('scan'),
+      count: kv('count'),
+      flush: kv('flush'),
+      session: (call: ServerDuplexStream<Buffer, SessionResponse>) => {
+        this.admit(call, (visitor) => this.openSession(call, visitor));
+      },
+    });
+  }
+
+  private addCluster(): void {
+    const { admin } = this;
+    const cluster =
+      <Request, Response>(
+        rpc: string,
+        role: Role,
+        work: (request: Request, visitor: Visitor | undefined) => Promise<Response>,
+      ): Unary<Request, Response> =>
+      (call, answer) =>
+        this.serve(rpc, answer, () =>
+          this.service.counts.run(rpc, async () => {
+            // How the cluster is can be asked even where nobody leads it.
+            const isAsked = this.service.access.isKnown || role !== 'read';
+            const visitor = isAsked ? await this.visitorOf(call) : undefined;
+            visitor?.may(role);
+            return work(call.request, visitor);
+          }),
+        );
+
+    this.server.addService(serviceDefinition(ClusterDefinition), {
+      status: cluster('status', 'read', async () => writeClusterReport(await admin.clusterReport())),
+      nodeStatus: cluster('node-status', 'read', async () => writeNodeReport(await admin.nodeReport())),
+      activity: cluster('activity', 'read', async ({ withinMs }: ActivityRequest, visitor) => ({
+        nodes: (await admin.clusterActivity(withinMs)).map((node) => writeActivity(visibleTo(visitor, node))),
+      })),
+      nodeActivity: cluster('node-activity', 'read', ({ withinMs }: NodeActivityRequest, visitor) =>
+        Promise.resolve(writeActivity(visibleTo(visitor, admin.nodeActivity(withinMs)))),
+      ),
+      map: cluster('map', 'read', () => Promise.resolve(writeMap(admin.clusterMap()))),
+      addNode: cluster('add-node', 'admin', async ({ nodeId }: AddNodeRequest) => {
+        await admin.addNode(nodeId);
+        return {};
+      }),
+      removeNode: cluster('remove-node', 'admin', async ({ nodeId }: RemoveNodeRequest) => {
+        await admin.removeNode(nodeId);
+        return {};
+      }),
+      stopCluster: cluster('stop-cluster', 'admin', async ({ clusterId }: StopClusterRequest) => ({
+        unreached: [...(await admin.stopCluster(clusterId))],
+      })),
+      setPersist: cluster('set-persist', 'admin', async ({ persist }: SetPersistRequest) => {
+        await admin.setPersist(persist);
+        return {};
+      }),
+      restartNode: cluster('restart-node', 'admin', async ({ nodeId }: RestartNodeRequest) => {
+        await admin.restartNode(nodeId);
+        return {};
+      }),
+      acceptLoss: cluster('accept-loss', 'admin', async ({ dryRun, losses }: AcceptLossRequest) => {
+        if (dryRun) return { losses: (await admin.previewLosses()).map(writeLoss) };
+        await admin.acceptLosses(losses);
+        return { losses: [] };
+      }),
+      acknowledgeLoss: cluster('acknowledge-loss', 'admin', async () => {
+        await admin.acknowledgeLosses();
+        return {};
+      }),
+      setUser: cluster('set-user', 'admin', async (request: SetUserRequest) => {
+        await admin.setUser(readUserSetting(request));
+        return {};
+      }),
+      removeUser: cluster('remove-user', 'admin', async ({ name }: RemoveUserRequest) => {
+        await admin.removeUser(name);
+        return {};
+      }),
+      listUsers: cluster('list-users', 'admin', async () => ({
+        users: (await admin.listUsers()).map(writeUserReport),
+      })),
+      findScript: cluster('find-script', 'admin', ({ digest }: FindScriptRequest) =>
+        Promise.resolve({ text: admin.findScript(digest) }),
+      ),
+      scrub: (call: ServerWritableStream<ScrubRequest, ScrubResponse>) => {
+        this.admit(call, (visitor) => {
+          visitor.may('admin');
+          serveScrub(admin, call);
+        });
+      },
+    });
+  }
+
+  get clients(): readonly Connected[] {
+    return [...this.sessions]
+      .filter(({ isOfClient }) => isOfClient)
+      .map(({ visitor }) => ({ from: visitor.from, protocol: 'gRPC', user: visitor.user?.name ?? '', listening: 0 }));
+  }
+
+  private openSession(call: ServerDuplexStream<Buffer, SessionResponse>, visitor: Visitor): void {
+    const { service, budgets, linkPeer, logger } = this;
+    const session = new SessionServer({ call, visitor, service, budgets, linkPeer, logger });
+    this.sessions.add(session);
+    call.once('close', () => this.sessions.delete(session));
+  }
+
+  private visitorOf(call: ServerUnaryCall<unknown, unknown> | StreamCall): Visitor | Promise<Visitor> {
+    return visitorOf(this.service.access, identityOf(this.server, call), call);
+  }
+
+  /** Begins a call that is a stream, or ends it with what keeps its caller from it. */
+  private admit(call: StreamCall, begin: (visitor: Visitor) => void): void {
+    const refuse = (error: unknown): void => void call.emit('error', toGrpcStatus(asDcacheError(error)));
+    try {
+      const visitor = this.visitorOf(call);
+      if (visitor instanceof Visitor) begin(visitor);
+      else visitor.then(begin).catch(refuse);
+    } catch (error) {
+      refuse(error);
+    }
+  }
+
+  private async execute(
+    request: WireRequest,
+    visitor: Visitor,
+    call: ServerUnaryCall<unknown, unknown>,
+  ): Promise<WireReply> {
+    const reply = await this.service.execute(visitor, readRequest(request), timeoutOf(call), false);
+    assert(reply.type !== 'pinned', 'a unary get does not ask for a pinned value');
+    return writeReply(reply);
+  }
+
+  private serve<Response>(rpc: string, answer: sendUnaryData<Response>, work: () => Promise<Response>): void {
+    Promise.resolve()
+      .then(work)
+      .then(
+        (response) => answer(null, response),
+        (error: unknown) => {
+          const failure = asDcacheError(error);
+          if (failure.code === 'INTERNAL') this.logger.error({ rpc, ...errorFields(error) }, 'a request failed');
+          answer(toGrpcStatus(failure));
+        },
+      )
+      .catch((error: unknown) => this.logger.error({ rpc, ...errorFields(error) }, 'an answer could not be sent'));
+  }
+}
+
+/** What the client's deadline leaves, 0 when it set none. */
+function timeoutOf(call: ServerUnaryCall<unknown, unknown>): number {
+  const deadline = call.getDeadline();
+  const leftMs = Number(deadline) - Date.now();
+  return Number.isFinite(leftMs) ? Math.max(1, Math.floor(leftMs)) : 0;
+}
+
+/** Who makes a call. */
+interface Call {
+  readonly metadata: Metadata;
+  getPeer(): string;
+}
+
+/** Throws, or rejects with, NOT_AUTHENTICATED. */
+function visitorOf(access: Access, identity: Identity, call: Call): Visitor | Promise<Visitor> {
+  const [authorization] = call.metadata.get('authorization');
+  // The port of a caller is another one each time.
+  const from = call.getPeer().replace(/:\d+$/, '');
+  return visitorWith(access, { identity, from, authorization: authorization?.toString() });
+}
+
+/** Reports about the cluster as messages. What a client gets is the message itself, whose type fits that of the report. */
+function writeClusterReport(report: ClusterReport): StatusResponse {
+  const { nodes, heldBackBy, map } = report;
+  return { ...report, nodes: nodes.map(writeNodeReport), heldBackBy: [...heldBackBy], map: map && writeMap(map) };
+}
+
+function writeNodeReport(report: NodeReport): NodeStatusResponse {
+  const snapshots = report.snapshots.map((snapshot) => ({ ...snapshot }));
+  return { ...report, bytesFor: { ...report.bytesFor }, ecc: report.ecc && writeEcc(report.ecc), snapshots };
+}
+
+function writeEcc(ecc: EccNodeReport): EccStatus {
+  return {
+    ...ecc,
+    persistence: ecc.persistence,
+    lostGroups: [...ecc.lostGroups],
+    transfers: ecc.transfers.map((transfer) => ({ ...transfer })),
+  };
+}
+
+function writeLoss(loss: GroupLossReport): GroupLoss {
+  const { over, silent, survivors, fates, missing } = loss;
+  const lists = { over: [...over], silent: [...silent], survivors: [...survivors] };
+  return { ...loss, ...lists, fates: [...fates], missing: [...missing] };
+}
+
+function writeMap(map: MapReport): MapResponse {
+  return { ...map, groups: map.groups.map(writeGroup) };
+}
+
+function writeGroup(group: MapReport['groups'][number]): MapResponse['groups'][number] {
+  return { ...group, positions: group.positions.map((position) => ({ ...position })) };
+}
+
+/** What nodes have done, as messages. What a client gets is the message itself, whose type fits. */
+function writeActivity(activity: NodeActivity): NodeActivityResponse {
+  const { nodeId, nowMs, samples, slow, busiest, largest, clients, events } = activity;
+  return {
+    nodeId,
+    nowMs,
+    samples: samples.map((sample) => ({ ...sample, latencies: [...sample.latencies] })),
+    slow: slow.map((request) => ({ ...request })),
+    busiest: busiest.map((key) => ({ ...key })),
+    largest: largest.map((value) => ({ ...value })),
+    clients: clients.map((client) => ({ ...client })),
+    events: events.map((event) => ({ ...event })),
+  };
+}
+
+const TELL_MS = 200;
+
+/**
+ * The Scrub call of the Cluster service: begins a scrub of this node and tells how far it is until it is over.
+ *
+ * A caller that hangs up does not end the scrub.
+ */
+function serveScrub(admin: ClusterAdmin, call: ServerWritableStream<ScrubRequest, ScrubResponse>): void {
+  let run: ScrubRun;
+  try {
+    run = admin.scrub();
+  } catch (error) {
+    call.emit('error', toGrpcStatus(asDcacheError(error)));
+    return;
+  }
+  const tell = (progress: ScrubProgress, done: boolean): void => void call.write({ ...progress, done });
+  const timer = setInterval(() => tell(run.progress, false), TELL_MS);
+  for (const end of ['cancelled', 'close', 'error']) call.on(end, () => clearInterval(timer));
+  run.done.then(
+    (progress) => {
+      clearInterval(timer);
+      tell(progress, true);
+      call.end();
+    },
+    (error: unknown) => call.emit('error', toGrpcStatus(asDcacheError(error))),
+  );
+}

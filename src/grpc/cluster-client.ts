@@ -1,0 +1,190 @@
+/** The Cluster service as a client calls it. Every call opens a connection of its own and closes it. */
+import type { Client, MethodDefinition } from '@grpc/grpc-js';
+import { DcacheError } from '../base/errors.js';
+import { LIMITS } from '../base/limits.js';
+import type { GroupEpoch } from '../cluster/heartbeat.js';
+import type { GroupLossReport } from '../cluster/loss-report.js';
+import type { MapReport } from '../cluster/map-report.js';
+import type { UserReport, UserSetting } from '../service/cluster-admin.js';
+import type { NodeActivity } from '../reports/activity/node-activity.js';
+import type { ClusterReport, NodeReport } from '../reports/cluster-report.js';
+import type { Dialer } from '../security/dialer.js';
+import { openChannel, waitUntilReady, whyUnsafe } from './channel.js';
+import { ClusterDefinition } from './generated/dcache/v1/cluster.js';
+import { serviceDefinition } from './service-definition.js';
+import { callUnary } from './unary.js';
+import { readUserReport, writeUserSetting } from './user-messages.js';
+
+const METHODS = serviceDefinition(ClusterDefinition);
+/** A node that is busy takes longer than one round trip; one that is off or paused is not waited for. */
+const CONNECT_TIMEOUT_MS = 2_000;
+
+/** All reject with a DcacheError. Addresses are host:port of client ports; without a dialer connections are plain. */
+export function fetchClusterReport(address: string, timeoutMs: number, dialer?: Dialer): Promise<ClusterReport> {
+  return withChannel(address, dialer, (client) => callUnary(client, METHODS.status, {}, { peer: address, timeoutMs }));
+}
+
+export function fetchNodeReport(address: string, timeoutMs: number, dialer?: Dialer): Promise<NodeReport> {
+  return withChannel(address, dialer, (client) =>
+    callUnary(client, METHODS.nodeStatus, {}, { peer: address, timeoutMs }),
+  );
+}
+
+/** @param withinMs only samples of the last so many milliseconds; 0: all there are */
+export async function fetchActivity(
+  address: string,
+  withinMs: number,
+  timeoutMs: number,
+  dialer?: Dialer,
+): Promise<readonly NodeActivity[]> {
+  const { nodes } = await withChannel(address, dialer, (client) =>
+    callUnary(client, METHODS.activity, { withinMs }, { peer: address, timeoutMs }),
+  );
+  return nodes;
+}
+
+/** The same of that node alone. */
+export function fetchNodeActivity(
+  address: string,
+  withinMs: number,
+  timeoutMs: number,
+  dialer?: Dialer,
+): Promise<NodeActivity> {
+  return withChannel(address, dialer, (client) =>
+    callUnary(client, METHODS.nodeActivity, { withinMs }, { peer: address, timeoutMs }),
+  );
+}
+
+export function fetchMap(address: string, timeoutMs: number, dialer?: Dialer): Promise<MapReport> {
+  return withChannel(address, dialer, (client) => callUnary(client, METHODS.map, {}, { peer: address, timeoutMs }));
+}
+
+export async function addNode(address: string, nodeId: string, timeoutMs: number, dialer?: Dialer): Promise<void> {
+  await change(address, METHODS.addNode, { nodeId }, timeoutMs, dialer);
+}
+
+export async function removeNode(address: string, nodeId: string, timeoutMs: number, dialer?: Dialer): Promise<void> {
+  await change(address, METHODS.removeNode, { nodeId }, timeoutMs, dialer);
+}
+
+export async function restartNode(address: string, nodeId: string, timeoutMs: number, dialer?: Dialer): Promise<void> {
+  await change(address, METHODS.restartNode, { nodeId }, timeoutMs, dialer);
+}
+
+/** Resolves with the nodes that have not accepted. @param clusterId empty, except from the node that tells the others */
+export async function stopCluster(
+  address: string,
+  clusterId: string,
+  timeoutMs: number,
+  dialer?: Dialer,
+): Promise<readonly string[]> {
+  return (await change(address, METHODS.stopCluster, { clusterId }, timeoutMs, dialer)).unreached;
+}
+
+export async function setPersist(address: string, persist: string, timeoutMs: number, dialer?: Dialer): Promise<void> {
+  await change(address, METHODS.setPersist, { persist }, timeoutMs, dialer);
+}
+
+export async function fetchLosses(
+  address: string,
+  timeoutMs: number,
+  dialer?: Dialer,
+): Promise<readonly GroupLossReport[]> {
+  const request = { dryRun: true, losses: [] };
+  const { losses } = await withConnection(address, timeoutMs, dialer, (client) =>
+    callUnary(client, METHODS.acceptLoss, request, { peer: address, timeoutMs }),
+  );
+  return losses;
+}
+
+export async function acceptLosses(
+  address: string,
+  losses: readonly GroupEpoch[],
+  timeoutMs: number,
+  dialer?: Dialer,
+): Promise<void> {
+  const request = { dryRun: false, losses: losses.map(({ group, epoch }) => ({ group, epoch })) };
+  await change(address, METHODS.acceptLoss, request, timeoutMs, dialer);
+}
+
+export async function acknowledgeLosses(address: string, timeoutMs: number, dialer?: Dialer): Promise<void> {
+  await change(address, METHODS.acknowledgeLoss, {}, timeoutMs, dialer);
+}
+
+export async function setUser(
+  address: string,
+  setting: UserSetting,
+  timeoutMs: number,
+  dialer?: Dialer,
+): Promise<void> {
+  await change(address, METHODS.setUser, writeUserSetting(setting), timeoutMs, dialer);
+}
+
+export async function removeUser(address: string, name: string, timeoutMs: number, dialer?: Dialer): Promise<void> {
+  await change(address, METHODS.removeUser, { name }, timeoutMs, dialer);
+}
+
+export async function listUsers(address: string, timeoutMs: number, dialer?: Dialer): Promise<readonly UserReport[]> {
+  const { users } = await withConnection(address, timeoutMs, dialer, (client) =>
+    callUnary(client, METHODS.listUsers, {}, { peer: address, timeoutMs }),
+  );
+  return users.map(readUserReport);
+}
+
+/** Undefined: that node does not know it. */
+export async function findScript(
+  address: string,
+  digest: string,
+  timeoutMs: number,
+  dialer?: Dialer,
+): Promise<Uint8Array | undefined> {
+  const { text } = await withConnection(address, timeoutMs, dialer, (client) =>
+    callUnary(client, METHODS.findScript, { digest }, { peer: address, timeoutMs }),
+  );
+  return text;
+}
+
+/**
+ * A call that changes something. Rejects with UNREACHABLE only when it has not been sent: there is a connection first, and whatever becomes of
+ * that later leaves the outcome unknown.
+ */
+function change<Request, Response>(
+  address: string,
+  method: MethodDefinition<Request, Response>,
+  request: Request,
+  timeoutMs: number,
+  dialer: Dialer | undefined,
+): Promise<Response> {
+  return withConnection(address, timeoutMs, dialer, (client) =>
+    callUnary(client, method, request, { peer: address, timeoutMs, changes: true }),
+  );
+}
+
+/** Rejects with UNREACHABLE, and soon, when the node is off or paused: another one can be asked. */
+function withConnection<T>(
+  address: string,
+  timeoutMs: number,
+  dialer: Dialer | undefined,
+  call: (client: Client) => Promise<T>,
+): Promise<T> {
+  return withChannel(address, dialer, async (client) => {
+    await waitUntilReady(client, address, Math.min(timeoutMs, CONNECT_TIMEOUT_MS));
+    return call(client);
+  });
+}
+
+async function withChannel<T>(
+  address: string,
+  dialer: Dialer | undefined,
+  call: (client: Client) => Promise<T>,
+): Promise<T> {
+  const client = openChannel(address, LIMITS.maxClientMessageBytes, dialer);
+  try {
+    return await call(client);
+  } catch (error) {
+    if (error instanceof DcacheError && error.code === 'UNREACHABLE') throw whyUnsafe(client, address) ?? error;
+    throw error;
+  } finally {
+    client.close();
+  }
+}

@@ -1,0 +1,346 @@
+/**
+ * The node's HTTP port, for looking only: / shows people the cluster, from /overview.json; /metrics; /healthz, whether the node serves; /readyz,
+ * whether others may be stopped next; /livez, whether the process answers. /key.json and /keys.json, which are asked by POST, show keys
+ * to the page. Bounds what a client can make it hold.
+ */
+import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
+import type { AddressInfo, Socket } from 'node:net';
+import { asDcacheError, DcacheError } from '../base/errors.js';
+import { errorFields, type LogFields, type Logger } from '../base/log.js';
+import type { Role } from '../cluster/users.js';
+import { type Access, type Identity, NO_USERS_YET, STRANGER, usersUnknown, type Visitor } from '../service/access.js';
+import type { Overview } from '../reports/status/overview.js';
+import type { KeyLookup } from '../reports/key-lookup.js';
+import { AcceptedSockets } from '../links/accepted-sockets.js';
+import { isOwnName, type Question, readQuestion, Refusal } from './http-question.js';
+import { pageFile } from './page-file.js';
+import { visitorWith } from '../security/basic-login.js';
+import type { PortGuard } from '../security/port-guard.js';
+
+/** The answer to one question about a node. `details` are shown either way. */
+export type Health =
+  | { readonly ready: true; readonly details?: LogFields }
+  | { readonly ready: false; readonly reason: string; readonly details?: LogFields };
+
+export interface HttpServerOptions {
+  /** Loopback if left out. */
+  readonly host?: string;
+  /** 0 takes any free port. */
+  readonly port: number;
+  readonly health: () => Health;
+  readonly readiness: () => Health;
+  readonly metrics: () => Promise<{ readonly contentType: string; readonly body: string }>;
+  /** What the page shows. @param sinceMs it knows what was before. @param visitor undefined while nobody knows who may what */
+  readonly overview: (sinceMs: number, visitor: Visitor | undefined) => Promise<Overview>;
+  /** Undefined: no keys are shown. */
+  readonly keys?: Pick<KeyLookup, 'find' | 'list'>;
+  readonly showsKeysToUsersOnly?: boolean;
+  /** By which others know this node. */
+  readonly hostNames?: readonly string[];
+  readonly logger: Logger;
+  readonly guard?: PortGuard;
+  /** Who may look; everybody if left out. */
+  readonly access?: Access;
+}
+
+export interface HttpServer {
+  readonly host: string;
+  readonly port: number;
+  /** Stops listening and lets requests under way end, for at most a second. */
+  close(): Promise<void>;
+}
+
+const DEFAULT_HOST = '127.0.0.1';
+const MAX_CONNECTIONS = 64;
+const MAX_HEADER_BYTES = 8 * 1024;
+const REQUEST_TIMEOUT_MS = 5_000;
+const IDLE_TIMEOUT_MS = 5_000;
+const CLOSE_GRACE_MS = 1_000;
+
+interface Reply {
+  readonly status: number;
+  readonly contentType: string;
+  readonly body: string;
+  readonly headers?: Readonly<Record<string, string>>;
+}
+
+function json(status: number, content: object, headers: Readonly<Record<string, string>> = {}): Reply {
+  return { status, contentType: 'application/json; charset=utf-8', body: `${JSON.stringify(content)}\n`, headers };
+}
+
+function healthReply(health: Health): Reply {
+  const { details = {} } = health;
+  if (health.ready) return json(200, { status: 'ready', ...details });
+  return json(503, { status: 'not ready', reason: health.reason, ...details });
+}
+
+interface Asked {
+  readonly query: URLSearchParams;
+  readonly question: Question;
+  readonly visitor: Visitor | undefined;
+}
+
+interface Route {
+  /** What a caller has to be allowed, where the cluster knows its users; undefined: probes have no user. */
+  readonly needs: Role | undefined;
+  /** It has a question in its body. */
+  readonly method?: 'POST';
+  readonly answer: (options: HttpServerOptions, asked: Asked) => Reply | Promise<Reply>;
+}
+
+export const ROUTES: Readonly<Record<string, Route>> = {
+  '/': { needs: 'read', answer: () => ({ status: 200, ...clusterPage() }) },
+  '/overview.json': {
+    needs: 'read',
+    answer: async ({ overview }, { query, visitor }) => {
+      const sinceMs = Number(query.get('since') ?? 0);
+      if (!Number.isSafeInteger(sinceMs) || sinceMs < 0) {
+        return json(400, { error: 'since is a time in ms since 1970, a whole number' });
+      }
+      return json(200, await overview(sinceMs, visitor));
+    },
+  },
+  '/key.json': {
+    needs: 'read',
+    method: 'POST',
+    answer: ({ keys }, { question: { key }, visitor }) =>
+      typeof key === 'string' && key !== ''
+        ? showKeys(visitor, (somebody) => keys?.find(somebody, key))
+        : json(400, { error: 'name a key, like {"key": "fruit"}' }),
+  },
+  '/keys.json': {
+    needs: 'read',
+    method: 'POST',
+    answer: ({ keys }, { question: { prefix = '', from = 0 }, visitor }) =>
+      typeof prefix === 'string' && typeof from === 'number' && Number.isSafeInteger(from) && from >= 0
+        ? showKeys(visitor, (somebody) => keys?.list(somebody, prefix, from))
+        : json(400, { error: 'say how the keys begin, and where the page does, like {"prefix": "user:", "from": 0}' }),
+  },
+  '/metrics': {
+    needs: 'read',
+    answer: async (options) => {
+      const { contentType, body } = await options.metrics();
+      return { status: 200, contentType, body };
+    },
+  },
+  '/healthz': { needs: undefined, answer: (options) => healthReply(options.health()) },
+  '/readyz': { needs: undefined, answer: (options) => healthReply(options.readiness()) },
+  '/livez': { needs: undefined, answer: () => json(200, { status: 'live' }) },
+};
+
+/** Where nobody is asked who he is, everybody may see them, but for pages of other places. */
+async function showKeys(
+  visitor: Visitor | undefined,
+  show: (visitor: Visitor) => Promise<object> | undefined,
+): Promise<Reply> {
+  if (visitor === undefined) return json(503, { error: usersUnknown().message });
+  try {
+    return json(200, (await show(visitor)) ?? { error: 'no keys are shown here' });
+  } catch (error) {
+    const { code, message } = asDcacheError(error);
+    if (code === 'INTERNAL') throw error;
+    return json(code === 'NOT_ALLOWED' ? 403 : code === 'INVALID_ARGUMENT' ? 400 : 503, { error: message });
+  }
+}
+
+/** Of connections that stand. */
+const identities = new WeakMap<Socket, Identity>();
+
+async function reply(request: IncomingMessage, options: HttpServerOptions): Promise<Reply> {
+  const [path = '', query = ''] = (request.url ?? '/').replace(/#.*$/s, '').split(/\?(.*)/s);
+  const route = Object.hasOwn(ROUTES, path) ? ROUTES[path] : undefined;
+  if (route === undefined) {
+    return json(404, { error: `no such page; there are ${Object.keys(ROUTES).join(', ')}` });
+  }
+  const allowed = route.method === undefined ? ['GET', 'HEAD'] : [route.method];
+  if (!allowed.includes(request.method ?? '')) {
+    const error = `${request.method} is not supported here, only ${allowed.join(' and ')}`;
+    return json(405, { error }, { allow: allowed.join(', ') });
+  }
+  const visitor = await admit(request, route, options);
+  if (visitor !== undefined && 'status' in visitor) return visitor;
+  if (route.method === undefined)
+    return route.answer(options, { query: new URLSearchParams(query), question: {}, visitor });
+  const isOpen = options.access?.isOpen !== false;
+  if (isOpen && options.showsKeysToUsersOnly === true) return json(403, { error: NO_USERS_YET });
+  if (isOpen && !isOwnName(request.headers.host, options.hostNames ?? [])) {
+    const way = 'ask it by its number, or make users (dcache user set)';
+    return json(403, { error: `without users, a node shows keys under no name that may be a stranger's: ${way}` });
+  }
+  const question = await readQuestion(request);
+  if (question instanceof Refusal) {
+    return json(question.status, { error: question.error }, { connection: 'close' });
+  }
+  return route.answer(options, { query: new URLSearchParams(), question, visitor });
+}
+
+/** Who asks; undefined where that does not matter, or is not known yet. Or what he is told instead. */
+async function admit(
+  { headers, socket }: IncomingMessage,
+  { needs }: Route,
+  { access }: HttpServerOptions,
+): Promise<Visitor | Reply | undefined> {
+  if (needs === undefined || access?.isKnown !== true) return undefined;
+  try {
+    const { authorization } = headers;
+    const identity = identities.get(socket) ?? STRANGER;
+    const visitor = await visitorWith(access, { authorization, identity, from: socket.remoteAddress ?? '' });
+    visitor.may(needs);
+    return visitor;
+  } catch (error) {
+    const { code, message } = asDcacheError(error);
+    if (code === 'NOT_AUTHENTICATED')
+      return json(401, { error: message }, { 'www-authenticate': 'Basic realm="dcache"' });
+    if (code === 'NOT_ALLOWED') return json(403, { error: message });
+    if (code === 'OVERLOADED') return json(503, { error: message });
+    throw error;
+  }
+}
+
+async function handle(request: IncomingMessage, response: ServerResponse, options: HttpServerOptions): Promise<void> {
+  let answer: Reply;
+  try {
+    answer = await reply(request, options);
+  } catch (error) {
+    options.logger.error({ path: request.url, ...errorFields(error) }, 'an HTTP request failed');
+    answer = json(500, { error: 'internal error; the log says more' });
+  }
+  const body = Buffer.from(answer.body);
+  response.writeHead(answer.status, {
+    'content-type': answer.contentType,
+    'content-length': body.length,
+    'cache-control': 'no-store',
+    ...answer.headers,
+  });
+  response.end(request.method === 'HEAD' ? undefined : body);
+}
+
+/** The error to show for one of listen(); the system's own does not say what to do. */
+function listenError(error: NodeJS.ErrnoException, host: string, port: number): DcacheError {
+  const where = `HTTP port ${port} on ${host}`;
+  switch (error.code) {
+    case 'EADDRINUSE':
+      return new DcacheError(
+        'PORT_IN_USE',
+        `${where} is taken by another process; stop it, choose another address with --http-listen, or do without: --http-listen off`,
+        { cause: error },
+      );
+    case 'EACCES':
+      return new DcacheError(
+        'CONFIG_INVALID',
+        `${where} may not be used by this user; choose a port above 1023 with --http-listen`,
+        { cause: error },
+      );
+    case 'EADDRNOTAVAIL':
+    case 'ENOTFOUND':
+      return new DcacheError('CONFIG_INVALID', `${where}: ${host} is not an address of this machine`, { cause: error });
+    default:
+      return new DcacheError('CONFIG_INVALID', `${where} cannot be opened: ${error.message}`, { cause: error });
+  }
+}
+
+async function listen(server: Server, host: string, port: number): Promise<AddressInfo> {
+  await new Promise<void>((resolve, reject) => {
+    server.once('error', (error) => reject(listenError(error, host, port)));
+    server.listen(port, host, resolve);
+  });
+  const address = server.address();
+  // Only a server on a pipe has a string for an address, and only a closed one none.
+  if (address === null || typeof address === 'string') throw new DcacheError('INTERNAL', 'the HTTP server has no port');
+  return address;
+}
+
+/**
+ * Bounds the connections of a server: one more takes the place of the oldest that asks for nothing, so that whoever keeps connections open for
+ * later does not keep a health check out.
+ */
+class ConnectionLimit {
+  private readonly open = new Set<Socket>();
+  private readonly asking = new Set<Socket>();
+
+  add(socket: Socket): void {
+    if (this.open.size >= MAX_CONNECTIONS) {
+      const idle = [...this.open].find((other) => !this.asking.has(other));
+      (idle ?? socket).destroy();
+      if (idle === undefined) return;
+      this.open.delete(idle);
+    }
+    this.open.add(socket);
+    socket.once('close', () => this.open.delete(socket));
+  }
+
+  onRequest(socket: Socket, response: ServerResponse): void {
+    this.asking.add(socket);
+    response.once('close', () => this.asking.delete(socket));
+  }
+}
+
+async function close(server: Server, sockets: AcceptedSockets): Promise<void> {
+  const closed = new Promise<void>((resolve) => server.close(() => resolve()));
+  server.closeIdleConnections();
+  await sockets.end(CLOSE_GRACE_MS);
+  await closed;
+}
+
+/** Puts the guard before everybody who hears of a connection. */
+function guardConnections(server: Server, guard: PortGuard): void {
+  const serve = server.listeners('connection') as ((socket: Socket) => void)[];
+  server.removeAllListeners('connection');
+  server.on(
+    'connection',
+    guard.watch((socket, identity) => {
+      identities.set(socket, identity);
+      for (const one of serve) one.call(server, socket);
+    }),
+  );
+}
+
+/** @throws {DcacheError} PORT_IN_USE or CONFIG_INVALID when the port cannot be opened; nothing is left open then */
+export async function startHttpServer(options: HttpServerOptions): Promise<HttpServer> {
+  const { host = DEFAULT_HOST, logger, guard } = options;
+  const limit = new ConnectionLimit();
+  const server = createServer(
+    {
+      maxHeaderSize: MAX_HEADER_BYTES,
+      headersTimeout: REQUEST_TIMEOUT_MS,
+      requestTimeout: REQUEST_TIMEOUT_MS,
+      connectionsCheckingInterval: 1_000,
+      keepAliveTimeout: IDLE_TIMEOUT_MS,
+    },
+    (request, response) => {
+      limit.onRequest(request.socket, response);
+      void handle(request, response, options);
+    },
+  );
+  server.on('connection', (socket: Socket) => limit.add(socket));
+  if (guard !== undefined) guardConnections(server, guard);
+  const sockets = new AcceptedSockets();
+  sockets.watch(server);
+  const { port } = await listen(server, host, options.port);
+  server.on('error', (error) => logger.error(errorFields(error), 'the HTTP server failed'));
+  return { host, port, close: () => close(server, sockets) };
+}
+
+interface Page {
+  readonly contentType: string;
+  readonly body: string;
+  readonly headers: Readonly<Record<string, string>>;
+}
+
+const BODY = '<noscript>This page needs JavaScript. <code>dcache top</code> shows the same in a terminal.</noscript>';
+let page: Page | undefined;
+
+/** The page of a node, which shows the cluster (src/page/cluster.ts). */
+function clusterPage(): Page {
+  page ??= readPage();
+  return page;
+}
+
+function readPage(): Page {
+  const { html, policy } = pageFile({ name: 'cluster', title: 'dcache', body: BODY, asks: true });
+  return {
+    contentType: 'text/html; charset=utf-8',
+    body: html,
+    headers: { 'content-security-policy': `${policy}; frame-ancestors 'none'`, 'referrer-policy': 'no-referrer' },
+  };
+}

@@ -1,0 +1,347 @@
+/**
+ * The data port of a node: the DataLinks of ecc mode over plain TCP, and the door for forwarding links (links/forwarding/). A port and connections of their own, because a grpc-js stream
+ * takes several times as long over the same bytes. Loopback by default.
+ */
+import { createServer, type Server, type Socket } from 'node:net';
+import type { DataLinkHandler, DataLinks, DataPeer } from '../../actors/ecc/ports.js';
+import { eventLoopScheduler, type Scheduler } from '../../actors/runtime/scheduler.js';
+import { parseAddress } from '../../base/address.js';
+import { assert } from '../../base/assert.js';
+import { DcacheError } from '../../base/errors.js';
+import type { Incarnation, NodeId } from '../../base/ids.js';
+import { LIMITS } from '../../base/limits.js';
+import { errorFields, type Logger } from '../../base/log.js';
+import type { Metrics } from '../../base/metrics.js';
+import type { GroupMember } from '../../cluster/cluster-map.js';
+import { type DataMessage, isBulk } from '../../replication/messages.js';
+import { AcceptedSockets } from '../accepted-sockets.js';
+import { type Security, UNPROTECTED } from '../../security/node-security.js';
+import type { PortGuard } from '../../security/port-guard.js';
+import { Connection } from './connection.js';
+import { type Frame, LinkFault } from './frame.js';
+import {
+  greetingFrame,
+  type GreetingType,
+  type LinkSelf,
+  readGreeting,
+  readRefusal,
+  type Refusal,
+  refusalFrame,
+  refuseGreeting,
+  refuseVersion,
+} from './greeting.js';
+import { InboundLink, type LinkParts, type LinkTimings, type OnForwarding } from './inbound-link.js';
+import { LinkRecord } from './link-record.js';
+import { FrameBuffers, frameOf, framesOf, sized, type SizedMessage, SMALLEST_REUSED_BYTES } from './message-frames.js';
+
+/** More does not wait for the end of the turn: whoever hears takes a frame in one piece. */
+const GATHERED_BYTES = 128 * 1024;
+
+export interface DataLinksOptions {
+  /** host:port to listen on; loopback and any free port if left out. */
+  readonly listen?: string;
+  readonly self: LinkSelf;
+  /** Called in turns of their own, never from within a method of DataLinks. */
+  readonly handler: DataLinkHandler;
+  /** Called when another node wants to ask what its clients ask it; none may if left out. */
+  readonly onForwarding?: OnForwarding;
+  readonly logger: Logger;
+  readonly metrics: Metrics;
+  readonly scheduler?: Scheduler;
+  readonly timings?: LinkTimings;
+  /** How nodes know one another; they do not if left out. */
+  readonly security?: Security;
+}
+
+/** A peer that is gone without a word is given up after four pulses. */
+export const DEFAULT_TIMINGS: LinkTimings = {
+  pulseMs: 750,
+  greetingMs: 2_000,
+  firstPauseMs: 50,
+  longestPauseMs: 1_000,
+};
+const DEFAULT_LISTEN = '127.0.0.1:0';
+
+export class SocketDataLinks implements DataLinks {
+  private readonly server: Server;
+  private readonly parts: LinkParts;
+  /** To all peers, from whom messages come. */
+  private readonly inbound = new Map<NodeId, InboundLink>();
+  /** Those that have not greeted included. */
+  private readonly accepted = new Set<OutboundLink>();
+  private readonly sockets = new AcceptedSockets();
+  /** The newest of each node. */
+  private readonly outbound = new Map<NodeId, { readonly link: OutboundLink; readonly to: GroupMember }>();
+  private closed = false;
+
+  /** For openDataLinks. `server` is not listening yet. */
+  constructor(server: Server, parts: LinkParts, guard: PortGuard) {
+    this.server = server;
+    this.parts = parts;
+    server.maxConnections = LIMITS.maxIncomingLinks;
+    server.on(
+      'connection',
+      guard.watch((socket) => this.accept(socket)),
+    );
+    this.sockets.watch(server);
+    server.on('drop', () =>
+      parts.record.warn('drop', { limit: LIMITS.maxIncomingLinks }, 'too many incoming data links'),
+    );
+  }
+
+  get port(): number {
+    const address = this.server.address();
+    assert(address !== null && typeof address === 'object', 'the data port is open');
+    return address.port;
+  }
+
+  setPeers(peers: readonly DataPeer[]): void {
+    if (this.closed) return;
+    const wanted = new Map(peers.map((peer) => [peer.nodeId, peer]));
+    for (const [nodeId, link] of this.inbound) {
+      if (wanted.get(nodeId)?.dataAddress === link.peer.dataAddress) continue;
+      link.close();
+      this.inbound.delete(nodeId);
+      if (!wanted.has(nodeId)) this.outbound.get(nodeId)?.link.close();
+    }
+    for (const [nodeId, peer] of wanted) {
+      if (!this.inbound.has(nodeId)) this.inbound.set(nodeId, new InboundLink(peer, this.parts));
+    }
+  }
+
+  send(to: NodeId, message: DataMessage): void {
+    this.outbound.get(to)?.link.send(message);
+  }
+
+  backlogBytes(to: NodeId): number {
+    return this.outbound.get(to)?.link.backlogBytes ?? 0;
+  }
+
+  connectedTo(nodeId: NodeId): Incarnation | undefined {
+    return this.outbound.get(nodeId)?.link.connectedTo?.incarnation;
+  }
+
+  /** Ends all connections at once; what waits is dropped, and the handler hears nothing any more. */
+  async close(): Promise<void> {
+    this.closed = true;
+    const stopped = new Promise<void>((resolve) => this.server.close(() => resolve()));
+    for (const link of this.inbound.values()) link.close(true);
+    for (const link of this.accepted) link.close();
+    this.inbound.clear();
+    await this.sockets.end(0);
+    await stopped;
+  }
+
+  private accept(socket: Socket): void {
+    const link = new OutboundLink(socket, this.parts, {
+      onGreeted: (greeted, to) => this.onGreeted(greeted, to),
+      onClosed: (ended, to) => this.onSpeakingClosed(ended, to),
+    });
+    this.accepted.add(link);
+    if (this.closed) link.close();
+  }
+
+  /** A peer that connects anew has lost its earlier connection, though it may not have been noticed here. */
+  private onGreeted(link: OutboundLink, to: GroupMember): void {
+    const before = this.outbound.get(to.nodeId);
+    this.outbound.set(to.nodeId, { link, to });
+    if (before !== undefined) {
+      before.link.close();
+      this.parts.handler.onDisconnected(before.to);
+    }
+    this.parts.handler.onConnected(to);
+    this.inbound.get(to.nodeId)?.hurry(to);
+  }
+
+  private onSpeakingClosed(link: OutboundLink, to: GroupMember | undefined): void {
+    this.accepted.delete(link);
+    if (to === undefined || this.outbound.get(to.nodeId)?.link !== link) return;
+    this.outbound.delete(to.nodeId);
+    if (!this.closed) this.parts.handler.onDisconnected(to);
+  }
+}
+
+/** @throws {DcacheError} PORT_IN_USE or CONFIG_INVALID when the port cannot be opened; nothing is left open then */
+export async function openDataLinks(options: DataLinksOptions): Promise<SocketDataLinks> {
+  const { listen = DEFAULT_LISTEN, self, handler, scheduler = eventLoopScheduler, timings = DEFAULT_TIMINGS } = options;
+  const record = new LinkRecord(options.logger, options.metrics, () => scheduler.nowMs());
+  const server = createServer();
+  const { onForwarding, security = UNPROTECTED } = options;
+  const { dialer } = security;
+  const buffers = new FrameBuffers();
+  const parts = { self, handler, scheduler, timings, record, buffers, dialer, onForwarding };
+  const links = new SocketDataLinks(server, parts, security.guardNodes({ protocols: [], refusal: '' }));
+  await bind(server, listen);
+  server.on('error', (error) => options.logger.error(errorFields(error), 'the data port failed'));
+  return links;
+}
+
+async function bind(server: Server, listen: string): Promise<void> {
+  const address = parseAddress(listen);
+  if (address === undefined) throw new DcacheError('CONFIG_INVALID', `${listen} is not host:port`);
+  await new Promise<void>((resolve, reject) => {
+    server.once('error', (error: NodeJS.ErrnoException) => reject(listenError(error, listen)));
+    server.listen({ ...address, exclusive: true }, resolve);
+  });
+  server.removeAllListeners('error');
+}
+
+function listenError(error: NodeJS.ErrnoException, listen: string): DcacheError {
+  if (error.code === 'EADDRINUSE') {
+    return new DcacheError(
+      'PORT_IN_USE',
+      `another process listens on ${listen}; stop it, or choose another address with --data-listen`,
+      { cause: error },
+    );
+  }
+  return new DcacheError(
+    'CONFIG_INVALID',
+    `cannot listen on ${listen} (${error.message}); choose another with --data-listen`,
+    { cause: error },
+  );
+}
+
+/** Whom a link tells of its beginning and end. */
+interface OutboundLinkListener {
+  /** It has greeted and was taken in: it takes the place of an earlier one of the same node. */
+  onGreeted(link: OutboundLink, to: GroupMember): void;
+  /** Once. `to`: who it was, if it had greeted. Also when it is a link of another kind. */
+  onClosed(link: OutboundLink, to: GroupMember | undefined): void;
+}
+
+/**
+ * What this node says to one peer: a connection that the peer has made. Until it has greeted, it may be anybody; one that greets as a
+ * forwarding link is handed on and is none of these. All messages of a turn travel in one frame, or a few when they are large; bulk
+ * messages, whose bytes are borrowed, are written at once in frames of their own.
+ */
+class OutboundLink {
+  private readonly parts: LinkParts;
+  private readonly listener: OutboundLinkListener;
+  private readonly connection: Connection;
+  private readonly remoteHost: string;
+  private to: GroupMember | undefined;
+  private outbox: SizedMessage[] = [];
+  private outboxBytes = 0;
+
+  constructor(socket: Socket, parts: LinkParts, listener: OutboundLinkListener) {
+    this.parts = parts;
+    this.listener = listener;
+    this.remoteHost = socket.remoteAddress ?? 'an unknown address';
+    this.connection = new Connection(socket, parts.timings, parts.scheduler, {
+      onFrames: (frames) => this.onFrames(frames),
+      farewell: ({ reason }) => (reason === 'version' ? refusalFrame(refuseVersion(parts.self)) : undefined),
+      onClosed: (fault) => this.onClosed(fault),
+    });
+  }
+
+  /** Who hears what is sent; undefined when nobody does. */
+  get connectedTo(): GroupMember | undefined {
+    return this.connection.isOpen ? this.to : undefined;
+  }
+
+  get backlogBytes(): number {
+    return this.connectedTo === undefined ? 0 : this.outboxBytes + this.connection.backlogBytes;
+  }
+
+  send(message: DataMessage): void {
+    const { connectedTo } = this;
+    if (connectedTo === undefined) return;
+    const waiting = sized(message);
+    const backlogBytes = this.outboxBytes + this.connection.backlogBytes + waiting.sizeBytes;
+    if (backlogBytes > LIMITS.maxLinkBacklogBytes) {
+      this.connection.fail(new LinkFault('backlog', `${backlogBytes} bytes were waiting for ${connectedTo.nodeId}`));
+      return;
+    }
+    if (isBulk(message)) {
+      this.flush();
+      this.transmit([waiting], waiting.sizeBytes);
+      return;
+    }
+    this.outbox.push(waiting);
+    this.outboxBytes += waiting.sizeBytes;
+    if (this.outboxBytes >= GATHERED_BYTES) this.flush();
+    else if (this.outbox.length === 1) this.parts.scheduler.whenGathered(this.flush);
+  }
+
+  close(): void {
+    this.connection.close();
+  }
+
+  private readonly flush = (): void => {
+    const { outbox, outboxBytes } = this;
+    this.outbox = [];
+    this.outboxBytes = 0;
+    if (outbox.length > 0) this.transmit(outbox, outboxBytes);
+  };
+
+  private transmit(messages: readonly SizedMessage[], sizeBytes: number): void {
+    if (this.connectedTo === undefined) return;
+    const { buffers, record } = this.parts;
+    record.sent.messages.add(messages.length);
+    if (sizeBytes < SMALLEST_REUSED_BYTES) {
+      const frame = frameOf(messages, sizeBytes, buffers);
+      record.sent.bytes.add(frame.length);
+      return this.connection.send(frame);
+    }
+    for (const frame of framesOf(messages, buffers)) {
+      record.sent.bytes.add(frame.length);
+      this.connection.send(frame, () => buffers.giveBack(frame));
+    }
+  }
+
+  private onFrames(frames: readonly Frame[]): boolean {
+    for (const { type, payload } of frames) {
+      if (type === 'refusal') {
+        this.noteRefusal(readRefusal(payload));
+        this.connection.close();
+        return true;
+      }
+      if ((type !== 'greeting' && type !== 'forwarding') || this.to !== undefined) {
+        throw new LinkFault('malformed', `a frame of type ${type} where none is expected`);
+      }
+      this.onGreeting(payload, type);
+      if (!this.connection.isOpen) return true;
+    }
+    return true;
+  }
+
+  private onGreeting(payload: Uint8Array, type: GreetingType): void {
+    const { self } = this.parts;
+    const greeting = readGreeting(payload);
+    const refusal = refuseGreeting(self, greeting);
+    if (refusal !== undefined) {
+      this.noteRefusal(refusal, greeting.nodeId);
+      this.connection.closeWith(refusalFrame(refusal));
+      return;
+    }
+    this.to = { nodeId: greeting.nodeId, incarnation: greeting.incarnation };
+    if (type === 'forwarding') return this.handOn(this.to);
+    this.connection.send(greetingFrame(self, greeting.nodeId));
+    this.connection.establish();
+    this.listener.onGreeted(this, this.to);
+  }
+
+  private handOn(from: GroupMember): void {
+    const { connection, parts } = this;
+    const heir = parts.onForwarding?.(connection, from);
+    if (heir === undefined) return connection.close();
+    connection.handTo(heir);
+    connection.send(greetingFrame(parts.self, from.nodeId, 'forwarding'));
+    connection.establish();
+    this.listener.onClosed(this, undefined);
+  }
+
+  private noteRefusal({ reason, message }: Refusal, from: string = this.to?.nodeId ?? this.remoteHost): void {
+    const { record } = this.parts;
+    record.countRefusal(reason);
+    const fields = { peer: from, reason, refusal: message };
+    if (reason === 'not-founded') record.logger.debug(fields, 'an incoming data link was refused');
+    else record.warn(`${from} ${reason}`, fields, 'an incoming data link was refused');
+  }
+
+  private onClosed(fault: LinkFault | undefined): void {
+    const { to, parts } = this;
+    if (fault !== undefined) parts.record.noteFault(to?.nodeId ?? this.remoteHost, fault);
+    this.listener.onClosed(this, to);
+  }
+}

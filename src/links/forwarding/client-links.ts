@@ -1,0 +1,154 @@
+/**
+ * Links that clients make to the client port beside their Sessions: requests and answers in frames, which cost a fraction of HTTP/2.
+ * A client says once which cluster it means and who it is. Other nodes come in by the same door, to tell what was published, and in raft mode to pass requests on.
+ */
+import type { Socket } from 'node:net';
+import type { RpcServer } from '../../actors/rpc-server.js';
+import { eventLoopScheduler } from '../../actors/runtime/scheduler.js';
+import { asDcacheError, DcacheError } from '../../base/errors.js';
+import type { Logger } from '../../base/log.js';
+import type { Identity, Visitor } from '../../service/access.js';
+import { NearSession } from '../../service/near/near-session.js';
+import { Connection, type ConnectionListener, type ConnectionTimings } from '../data/connection.js';
+import { type Frame, LinkFault } from '../data/frame.js';
+import {
+  guestGreetingFrame,
+  type GuestGreeting,
+  type GuestType,
+  MAX_GUEST_GREETING_BYTES,
+  readGuestGreeting,
+  refusalFrame,
+} from '../data/greeting.js';
+import { TO_HOLDER, TO_NODE } from '../near/near-codec.js';
+import { NearEnd } from '../near/near-link.js';
+import { guestOf } from '../pubsub/guest.js';
+import type { PubSub } from '../pubsub/pubsub.js';
+import { visitorWith } from '../../security/basic-login.js';
+import { ForwardingServer } from './forwarding-server.js';
+
+/** A client may be busy with something else for seconds. */
+const TIMINGS: ConnectionTimings = { pulseMs: 5_000, greetingMs: 2_000 };
+
+export class ClientLinks {
+  private readonly service: RpcServer;
+  private readonly links: ForwardingServer;
+  private readonly nearLinks = new Set<Connection>();
+  private readonly pubSub: PubSub | undefined;
+
+  /** @param pubSub takes what other nodes publish */
+  constructor(service: RpcServer, logger: Logger, pubSub: PubSub | undefined) {
+    this.service = service;
+    this.pubSub = pubSub;
+    this.links = new ForwardingServer(service, logger);
+  }
+
+  take(socket: Socket, identity: Identity): void {
+    const from = socket.remoteAddress ?? '';
+    const connection: Connection = new Connection(
+      socket,
+      TIMINGS,
+      eventLoopScheduler,
+      new Arrival((type, greeting) => void this.admit(connection, type, greeting, { identity, from })),
+    );
+    connection.maxPayloadBytes = MAX_GUEST_GREETING_BYTES;
+  }
+
+  /** Takes no more links; what has been accepted is answered, for at most `graceMs`. */
+  close(graceMs: number): Promise<void> {
+    for (const connection of this.nearLinks) connection.close();
+    return this.links.close(graceMs);
+  }
+
+  /** Never rejects. Whoever may not come in is told why. */
+  private async admit(
+    connection: Connection,
+    type: GuestType,
+    { clusterId, authorization, address }: GuestGreeting,
+    { identity, from }: { readonly identity: Identity; readonly from: string },
+  ): Promise<void> {
+    const { service } = this;
+    try {
+      service.checkCluster(clusterId);
+      service.checkFounded(clusterId);
+      const said = authorization === '' ? undefined : authorization;
+      const visitor = await visitorWith(service.access, { authorization: said, identity, from });
+      // A node that has just started would refuse every channel.
+      if (type === 'pubsub' && address === '') await service.access.untilKnown();
+      if (!connection.isOpen) return;
+      const heir =
+        type === 'client'
+          ? this.takeForRequests(connection, visitor, address)
+          : type === 'near'
+            ? this.takeNear(connection, visitor)
+            : this.takeForChannels(connection, visitor, address);
+      if (heir === undefined) return connection.close();
+      connection.handTo(heir);
+      connection.send(guestGreetingFrame(type, { clusterId }));
+      connection.establish();
+    } catch (error) {
+      connection.closeWith(refusalFrame({ reason: 'other', message: asDcacheError(error).message }));
+    }
+  }
+
+  private takeForRequests(connection: Connection, visitor: Visitor, address: string): ConnectionListener | undefined {
+    if (address === '') return this.links.take(connection, { name: visitor.address, visitor, forwards: false });
+    if (visitor.mayForward) return this.links.take(connection, { name: address, visitor, forwards: true });
+    throw new DcacheError('NOT_ALLOWED', 'only nodes of this cluster pass on the requests of others');
+  }
+
+  private takeNear(connection: Connection, visitor: Visitor): ConnectionListener {
+    const { service } = this;
+    visitor.may('read');
+    const session: NearSession = new NearSession({
+      read: (key) => service.readAtOnce(visitor, { type: 'get', key }, false),
+      holdable: (key) => service.plane.holdable?.(key),
+      send: (message) => end.send(message),
+      scheduler: eventLoopScheduler,
+      metrics: service.metrics,
+    });
+    // He may hold what he is not to read any more.
+    const forgetUsers = service.access.listen(() => connection.close());
+    this.nearLinks.add(connection);
+    const end = new NearEnd(connection, TO_HOLDER, TO_NODE, {
+      onMessage: (message) => session.onMessage(message),
+      onClosed: () => {
+        forgetUsers();
+        this.nearLinks.delete(connection);
+        session.onClosed();
+      },
+    });
+    return end;
+  }
+
+  private takeForChannels(connection: Connection, visitor: Visitor, address: string): ConnectionListener | undefined {
+    if (this.pubSub === undefined) return undefined;
+    if (address === '') return guestOf(this.pubSub, connection, visitor);
+    if (visitor.mayForward) return this.pubSub.take(connection, address);
+    throw new DcacheError('NOT_ALLOWED', 'only nodes of this cluster tell one another what was published');
+  }
+}
+
+/** Hears somebody until he has said who he is. */
+class Arrival implements ConnectionListener {
+  private readonly onGreeting: (type: GuestType, greeting: GuestGreeting) => void;
+  private hasGreeted = false;
+
+  constructor(onGreeting: (type: GuestType, greeting: GuestGreeting) => void) {
+    this.onGreeting = onGreeting;
+  }
+
+  onFrames(frames: readonly Frame[]): boolean {
+    const [first] = frames;
+    const isGreeting = first?.type === 'client' || first?.type === 'pubsub' || first?.type === 'near';
+    if (!isGreeting || frames.length > 1 || this.hasGreeted) {
+      throw new LinkFault('malformed', 'a client greets once, and waits for the answer');
+    }
+    this.hasGreeted = true;
+    this.onGreeting(first.type, readGuestGreeting(first.payload));
+    return true;
+  }
+
+  onClosed(): void {
+    // Nothing has been asked.
+  }
+}

@@ -1,0 +1,218 @@
+/** What is asked of this node on links, by other nodes or by clients: all of them, to be ended together. */
+import { PendingRequest } from '../../actors/data/pending-request.js';
+import { eventLoopScheduler, type Scheduler } from '../../actors/runtime/scheduler.js';
+import { DcacheError } from '../../base/errors.js';
+import { errorFields, type Logger } from '../../base/log.js';
+import type { RpcServer } from '../../actors/rpc-server.js';
+import type { Connection, ConnectionListener } from '../data/connection.js';
+import { LIMITS } from '../../base/limits.js';
+import { pinning, releaseReply } from '../../store/requests.js';
+import type { Visitor } from '../../service/access.js';
+import type { KvAnswer } from '../../service/ask.js';
+import { emptyFrame, LinkFault, type Frame } from '../data/frame.js';
+import type { Answer } from './answer-codec.js';
+import { type AskedRequest, FrameWriter, isSmall, MAX_PAYLOAD_BYTES, requestsIn } from './kv-frames.js';
+
+/** Who asks on a link. */
+export interface Asker {
+  /** For people. */
+  readonly name: string;
+  readonly visitor: Visitor;
+  /** He asks for others, who have been looked at where they came in. */
+  readonly forwards: boolean;
+}
+
+export class ForwardingServer {
+  private readonly service: RpcServer;
+  private readonly logger: Logger;
+  private readonly scheduler: Scheduler;
+  private readonly links = new Set<AnsweringLink>();
+  private onEmpty: (() => void) | undefined;
+  private stopping = false;
+
+  constructor(service: RpcServer, logger: Logger, scheduler = eventLoopScheduler) {
+    this.service = service;
+    this.logger = logger;
+    this.scheduler = scheduler;
+  }
+
+  /** Returns who hears what comes next; undefined: no link is taken now. */
+  take(connection: Connection, asker: Asker): ConnectionListener | undefined {
+    if (this.stopping) return undefined;
+    const link = new AnsweringLink(connection, this.service, asker, this.scheduler, (fault) => {
+      this.links.delete(link);
+      if (fault !== undefined) this.logger.warn({ peer: asker.name, ...errorFields(fault) }, 'a link was given up');
+      if (this.links.size === 0) this.onEmpty?.();
+    });
+    this.links.add(link);
+    return link;
+  }
+
+  /** Takes no more links; what has been accepted is answered, for at most `graceMs`. Resolves when all links have ended. */
+  async close(graceMs: number): Promise<void> {
+    this.stopping = true;
+    for (const link of this.links) link.shutDown();
+    if (this.links.size === 0) return;
+    const ended = new Promise<void>((resolve) => {
+      this.onEmpty = resolve;
+    });
+    const cancel = this.scheduler.after(graceMs, () => {
+      for (const link of this.links) link.close();
+    });
+    await ended;
+    cancel();
+  }
+}
+
+const CLOSING = emptyFrame('closing');
+const BY_SESSION: Answer = { type: 'by-session' };
+
+/**
+ * The end of a link that answers. Requests are begun in the order in which they were written; answers that are ready in the
+ * same turn of the event loop leave in one frame, in any order.
+ *
+ * A node that stops says so in a last frame, after the answers to everything that it has accepted: what has none by then is definitely not
+ * done, also what was on its way.
+ */
+class AnsweringLink implements ConnectionListener {
+  private readonly connection: Connection;
+  private readonly service: RpcServer;
+  private readonly asker: Asker;
+  private readonly scheduler: Scheduler;
+  private readonly onOver: (fault: LinkFault | undefined) => void;
+  private readonly answers = new FrameWriter('answers');
+  /** Accepted and not answered. */
+  private open = 0;
+  private flushScheduled = false;
+  private stopping = false;
+  /** Frames that the operating system has not taken yet. */
+  private leaving = 0;
+  private readonly onLeft = (): void => {
+    this.leaving--;
+    this.maybeEnd();
+  };
+
+  /** @param onOver once, when the connection has ended */
+  constructor(
+    connection: Connection,
+    service: RpcServer,
+    asker: Asker,
+    scheduler: Scheduler,
+    onOver: (fault: LinkFault | undefined) => void,
+  ) {
+    this.connection = connection;
+    this.service = service;
+    this.asker = asker;
+    this.scheduler = scheduler;
+    this.onOver = onOver;
+    connection.maxPayloadBytes = MAX_PAYLOAD_BYTES;
+  }
+
+  /** Answers what has been accepted, accepts nothing more, and ends the link. */
+  shutDown(): void {
+    this.stopping = true;
+    this.maybeEnd();
+  }
+
+  /** Ends at once. */
+  close(): void {
+    this.connection.close();
+  }
+
+  onFrames(frames: readonly Frame[]): boolean {
+    // He says who he is with each link that he makes.
+    const { visitor, forwards } = this.asker;
+    if (visitor.mustComeAgain || (forwards && !visitor.mayForward)) this.shutDown();
+    for (const { type, payload } of frames) {
+      if (type !== 'requests') throw new LinkFault('malformed', `a frame of type ${type} where none is expected`);
+      if (this.stopping) continue;
+      for (const asked of requestsIn(payload)) this.serve(asked);
+    }
+    // Keys and values are views of them.
+    return this.stopping;
+  }
+
+  onClosed(fault: LinkFault | undefined): void {
+    this.onOver(fault);
+  }
+
+  private serve({ id, timeoutMs, request }: AskedRequest): void {
+    if (!isSmall(request)) return this.add(id, BY_SESSION);
+    const { visitor, forwards } = this.asker;
+    const known = request.type === 'get' ? this.service.readAtOnce(visitor, request, forwards) : undefined;
+    if (known !== undefined) return this.add(id, this.answerOf(known));
+    this.open++;
+    // A large value is not copied to find out that it is one.
+    const asked = request.type === 'get' ? pinning(request) : request;
+    this.service.ask(visitor, asked, timeoutMs, forwards, new LinkRequest(id, this.onOutcome));
+  }
+
+  private readonly onOutcome = (id: number, outcome: KvAnswer | DcacheError): void => {
+    this.open--;
+    this.add(id, outcome instanceof DcacheError ? { type: 'failed', error: outcome } : this.answerOf(outcome));
+  };
+
+  private answerOf(reply: KvAnswer): Answer {
+    if (reply.type === 'pinned') {
+      releaseReply(reply);
+      return BY_SESSION;
+    }
+    if (reply.type !== 'get' || reply.value === null) return reply;
+    const { length } = reply.value;
+    const most = this.asker.forwards ? LIMITS.maxForwardBacklogBytes : LIMITS.maxClientBacklogBytes;
+    const isTooMuch = length > LIMITS.largeValueBytes || this.backlogBytes + length > most;
+    return isTooMuch ? BY_SESSION : reply;
+  }
+
+  private get backlogBytes(): number {
+    return this.answers.bytes + this.connection.backlogBytes;
+  }
+
+  private add(id: number, answer: Answer): void {
+    if (!this.connection.isOpen) return;
+    this.answers.addAnswer(id, answer);
+    if (this.answers.isFull) this.flush();
+    else if (!this.flushScheduled) {
+      this.flushScheduled = true;
+      this.scheduler.whenGathered(() => {
+        this.flushScheduled = false;
+        this.flush();
+      });
+    }
+  }
+
+  private flush(): void {
+    const { answers, connection } = this;
+    if (answers.bytes === 0 || !connection.isOpen) return;
+    this.leaving++;
+    connection.send(answers.take(), this.onLeft);
+    const { backlogBytes } = connection;
+    if (backlogBytes <= LIMITS.maxLinkBacklogBytes) return;
+    connection.fail(new LinkFault('backlog', `${backlogBytes} bytes of answers were waiting`));
+  }
+
+  private maybeEnd(): void {
+    if (!this.stopping || this.open + this.answers.bytes + this.leaving > 0) return;
+    this.connection.closeWith(CLOSING);
+  }
+}
+
+/** One that has come over a link, where it is known by its id. */
+class LinkRequest extends PendingRequest {
+  private readonly id: number;
+  private readonly onOutcome: (id: number, outcome: KvAnswer | DcacheError) => void;
+
+  constructor(id: number, onOutcome: LinkRequest['onOutcome']) {
+    super();
+    this.id = id;
+    this.onOutcome = onOutcome;
+  }
+
+  protected answered(answer: KvAnswer): void {
+    this.onOutcome(this.id, answer);
+  }
+
+  protected refused(error: DcacheError): void {
+    this.onOutcome(this.id, error);
+  }
+}

@@ -1,0 +1,122 @@
+/** The messages of near links as bytes: each begins with its kind, and a 0 ends those of a frame. What is read are views of the payload. */
+import { ByteReader, MalformedBytes } from '../../base/byte-reader.js';
+import type { ByteWriter } from '../../base/byte-writer.js';
+import type { Promised, ToHolder, ToNode } from '../../service/near/messages.js';
+import { ALL_KEYS } from '../../store/watch/recalls.js';
+import { LinkFault, PAYLOAD_UNIT_BYTES } from '../data/frame.js';
+
+export interface NearCodec<Message> {
+  write(writer: ByteWriter, message: Message): unknown;
+  /** @throws MalformedBytes */
+  read(reader: ByteReader, kind: number): Message;
+}
+
+const ASKED = { read: 1, renew: 2, released: 3, goodbye: 4 } as const;
+const TOLD = { value: 1, missing: 2, declined: 3, renewed: 4, recall: 5, recallAll: 6 } as const;
+
+export const TO_NODE: NearCodec<ToNode> = {
+  write(writer, message) {
+    writer.uint8(ASKED[message.type]);
+    if (message.type === 'read') writer.lengthAndBytes(message.key);
+    if (message.type !== 'renew') return;
+    writer.varint(message.hits).varint(message.forgotten.length);
+    for (const { partition, tag } of message.forgotten) writer.varint(partition).varint(tag >>> 0);
+  },
+  read(reader, kind) {
+    switch (kind) {
+      case ASKED.read:
+        return { type: 'read', key: reader.lengthAndBytes() };
+      case ASKED.renew: {
+        const hits = reader.varint();
+        return { type: 'renew', hits, forgotten: listIn(reader, (partition) => ({ partition, tag: tagIn(reader) })) };
+      }
+      case ASKED.released:
+        return { type: 'released' };
+      case ASKED.goodbye:
+        return { type: 'goodbye' };
+      default:
+        throw new MalformedBytes(`a question of kind ${kind}`);
+    }
+  },
+};
+
+export const TO_HOLDER: NearCodec<ToHolder> = {
+  write(writer, message) {
+    switch (message.type) {
+      case 'found': {
+        const { value, version, promised } = message;
+        if (value === null) writer.uint8(TOLD.missing);
+        else writer.uint8(TOLD.value).lengthAndBytes(value);
+        writer.varint(version).varint(promised?.forMs ?? 0);
+        return (
+          promised &&
+          writer
+            .varint(promised.partition)
+            .varint(promised.tag >>> 0)
+            .varint(promised.ttlMs)
+        );
+      }
+      case 'declined':
+        return writer.uint8(TOLD.declined);
+      case 'renewed':
+        writer.uint8(TOLD.renewed).varint(message.terms.length);
+        return message.terms.forEach(({ partition, forMs }) => writer.varint(partition).varint(forMs));
+      case 'recall':
+        if (message.tag === ALL_KEYS) return writer.uint8(TOLD.recallAll).varint(message.partition);
+        return writer
+          .uint8(TOLD.recall)
+          .varint(message.partition)
+          .varint(message.tag >>> 0);
+    }
+  },
+  read(reader, kind) {
+    switch (kind) {
+      case TOLD.value:
+      case TOLD.missing: {
+        const value = kind === TOLD.value ? reader.lengthAndBytes() : null;
+        return { type: 'found', value, version: reader.varint(), promised: promiseIn(reader) };
+      }
+      case TOLD.declined:
+        return { type: 'declined' };
+      case TOLD.renewed:
+        return { type: 'renewed', terms: listIn(reader, (partition) => ({ partition, forMs: reader.varint() })) };
+      case TOLD.recall:
+      case TOLD.recallAll:
+        return { type: 'recall', partition: reader.varint(), tag: kind === TOLD.recall ? tagIn(reader) : ALL_KEYS };
+      default:
+        throw new MalformedBytes(`an answer of kind ${kind}`);
+    }
+  },
+};
+
+/** @throws LinkFault */
+export function messagesIn<Message>(codec: NearCodec<Message>, payload: Uint8Array): readonly Message[] {
+  const messages: Message[] = [];
+  try {
+    const reader = new ByteReader(payload);
+    for (let kind = reader.uint8(); kind !== 0; kind = reader.uint8()) messages.push(codec.read(reader, kind));
+    reader.align(PAYLOAD_UNIT_BYTES);
+    reader.end();
+    return messages;
+  } catch (error) {
+    if (error instanceof MalformedBytes) throw new LinkFault('malformed', `a frame cannot be read: ${error.message}`);
+    throw error;
+  }
+}
+
+function promiseIn(reader: ByteReader): Promised | undefined {
+  const forMs = reader.varint();
+  return forMs === 0 ? undefined : { forMs, partition: reader.varint(), tag: tagIn(reader), ttlMs: reader.varint() };
+}
+
+/** Tags are signed. */
+function tagIn(reader: ByteReader): number {
+  return reader.varint() | 0;
+}
+
+/** Of items that begin with a partition. */
+function listIn<Item>(reader: ByteReader, read: (partition: number) => Item): Item[] {
+  const items: Item[] = [];
+  for (let left = reader.varint(); left > 0; left--) items.push(read(reader.varint()));
+  return items;
+}

@@ -1,0 +1,76 @@
+/** The end of a link that answers questions about channels. They are looked at in the order in which they were written. */
+import { asDcacheError } from '../../base/errors.js';
+import { LIMITS } from '../../base/limits.js';
+import type { Connection, ConnectionListener } from '../data/connection.js';
+import { type Frame, LinkFault } from '../data/frame.js';
+import type { Message } from './channels.js';
+import { type Answer, Batch, type Question, questionsIn } from './questions.js';
+
+export interface AnsweringParts {
+  readonly connection: Connection;
+  /** May throw, or reject with, a DcacheError. */
+  answer(question: Question, number: number): Answer | Promise<Answer>;
+  /** Once. */
+  onClosed(fault: LinkFault | undefined): void;
+}
+
+export class AnsweringEnd implements ConnectionListener {
+  private readonly parts: AnsweringParts;
+  private readonly answers = new Batch();
+  private readonly messages = new Batch();
+  private isFlushDue = false;
+
+  constructor(parts: AnsweringParts) {
+    this.parts = parts;
+  }
+
+  onFrames(frames: readonly Frame[]): boolean {
+    for (const { type, payload } of frames) {
+      if (type !== 'requests') throw new LinkFault('malformed', `a frame of type ${type} where none is expected`);
+      for (const [number, question] of questionsIn(payload)) this.take(number, question);
+    }
+    return true;
+  }
+
+  onClosed(fault: LinkFault | undefined): void {
+    this.parts.onClosed(fault);
+  }
+
+  /** Tells what was published. @param number of the question that asked for it */
+  tell(number: number, message: Message): void {
+    this.messages.addMessage(number, message);
+    this.flushLater();
+  }
+
+  private take(number: number, question: Question): void {
+    const refuse = (error: unknown): void =>
+      this.add(number, { numbers: [], names: [], failure: asDcacheError(error) });
+    try {
+      const answer = this.parts.answer(question, number);
+      if (answer instanceof Promise) answer.then((found) => this.add(number, found), refuse);
+      else this.add(number, answer);
+    } catch (error) {
+      refuse(error);
+    }
+  }
+
+  private add(number: number, answer: Answer): void {
+    this.answers.addAnswer(number, answer);
+    this.flushLater();
+  }
+
+  /** Answers first: that somebody listens is told before the first message. */
+  private flushLater(): void {
+    if (this.isFlushDue) return;
+    this.isFlushDue = true;
+    setImmediate(() => {
+      this.isFlushDue = false;
+      const { connection } = this.parts;
+      if (!this.answers.isEmpty) connection.send(this.answers.take('answers'));
+      if (!this.messages.isEmpty) connection.send(this.messages.take('messages'));
+      const { backlogBytes } = connection;
+      if (backlogBytes <= LIMITS.maxLinkBacklogBytes + LIMITS.maxRedisRequestBytes) return;
+      connection.fail(new LinkFault('backlog', `${backlogBytes} bytes were waiting`));
+    });
+  }
+}

@@ -1,0 +1,142 @@
+/**
+ * The end of a link over which a node, or a client, asks a node about channels: one connection to its client port, from the greeting to the end. Questions of one
+ * turn of the event loop leave together, and are looked at in their order. What is asked before the greeting is over waits for it. Nothing is asked
+ * twice: when the link breaks, nobody knows who has got the messages under way.
+ */
+import { parseAddress } from '../../base/address.js';
+import { LIMITS } from '../../base/limits.js';
+import type { LineKeeper, Ticket } from '../../service/waiting/lines.js';
+import { Connection, type ConnectionListener, type ConnectionTimings } from '../data/connection.js';
+import { type Frame, LinkFault } from '../data/frame.js';
+import { guestGreetingFrame, type GuestGreeting, readGuestGreeting, readRefusal } from '../data/greeting.js';
+import { lookupHost } from '../host-names.js';
+import { realScheduler, setImmediate } from '../../system/real-timers.js';
+import type { Dialer } from '../../security/dialer.js';
+import type { Message } from './channels.js';
+import { type Answer, answersIn, Batch, messagesIn, type Question } from './questions.js';
+
+const TIMINGS: ConnectionTimings = { pulseMs: 1_000, greetingMs: 1_000 };
+/** Of a frame: a message, and what has come together before it. */
+export const MAX_PAYLOAD_BYTES = 2 * LIMITS.maxRedisRequestBytes;
+
+export interface PeerLinkParts {
+  /** Without a cluster: whichever it is. */
+  readonly greeting: Partial<GuestGreeting> & Pick<GuestGreeting, 'clusterId'>;
+  readonly dialer: Dialer;
+  /** What was published for the question of that number. Its bytes may be used again afterwards. */
+  readonly onMessage?: (number: number, message: Message) => void;
+  /** Once. */
+  readonly onOver: () => void;
+}
+
+export class PeerLink implements ConnectionListener, LineKeeper {
+  private readonly parts: PeerLinkParts;
+  private readonly connection: Connection;
+  private readonly waiting = new Map<number, (answer: Answer | undefined) => void>();
+  private readonly batch = new Batch();
+  private asked = 0;
+  private isFlushDue = false;
+  private hasGreeted = false;
+  private refusalText = '';
+
+  constructor(address: string, parts: PeerLinkParts) {
+    const { greeting, dialer } = parts;
+    this.parts = parts;
+    const target = parseAddress(address) ?? { host: '', port: 0 };
+    this.connection = new Connection(
+      (onread) => dialer.connect({ ...target, onread, lookup: lookupHost }),
+      TIMINGS,
+      realScheduler,
+      this,
+    );
+    this.connection.send(guestGreetingFrame('pubsub', greeting));
+  }
+
+  /** The two ends have known each other. */
+  get hasStood(): boolean {
+    return this.hasGreeted;
+  }
+
+  /** Why it was not let in; empty: nobody has said so. */
+  get refusal(): string {
+    return this.refusalText;
+  }
+
+  /** Of the question that was asked last. */
+  get lastNumber(): number {
+    return this.asked;
+  }
+
+  get isReady(): boolean {
+    return this.hasGreeted && this.connection.isOpen;
+  }
+
+  /** Resolves with undefined when the link breaks before there is an answer. */
+  ask(question: Question): Promise<Answer | undefined> {
+    if (!this.connection.isOpen) return Promise.resolve(undefined);
+    const number = ++this.asked;
+    this.batch.addQuestion(number, question);
+    this.flushLater();
+    return new Promise((resolve) => this.waiting.set(number, resolve));
+  }
+
+  async untilTurn(ticket: Ticket): Promise<boolean> {
+    return (await this.ask({ type: 'turn', ticket }))?.numbers[0] === 1;
+  }
+
+  leave(number: number): void {
+    void this.ask({ type: 'leave', number });
+  }
+
+  close(): void {
+    this.connection.close();
+  }
+
+  onFrames(frames: readonly Frame[]): boolean {
+    let isKept = false;
+    for (const { type, payload } of frames) {
+      if (
+        type === 'pubsub' &&
+        !this.hasGreeted &&
+        readGuestGreeting(payload).clusterId === this.parts.greeting.clusterId
+      ) {
+        this.hasGreeted = true;
+        this.connection.maxPayloadBytes = MAX_PAYLOAD_BYTES;
+        this.connection.establish();
+        this.flushLater();
+      } else if (type === 'answers' && this.hasGreeted) {
+        for (const [number, answer] of answersIn(payload)) {
+          isKept ||= answer.names.length > 0;
+          this.waiting.get(number)?.(answer);
+          this.waiting.delete(number);
+        }
+      } else if (type === 'messages' && this.hasGreeted) {
+        for (const [number, message] of messagesIn(payload)) this.parts.onMessage?.(number, message);
+      } else if (type === 'refusal') {
+        this.refusalText = readRefusal(payload).message;
+        this.connection.close();
+      } else if (type === 'closing') this.connection.close();
+      else throw new LinkFault('malformed', `a frame of type ${type} where none is expected`);
+    }
+    return !isKept;
+  }
+
+  onClosed(): void {
+    for (const resolve of this.waiting.values()) resolve(undefined);
+    this.waiting.clear();
+    this.parts.onOver();
+  }
+
+  private flushLater(): void {
+    if (this.isFlushDue) return;
+    this.isFlushDue = true;
+    setImmediate(() => {
+      this.isFlushDue = false;
+      if (!this.isReady || this.batch.isEmpty) return;
+      this.connection.send(this.batch.take('requests'));
+      const { backlogBytes } = this.connection;
+      if (backlogBytes <= LIMITS.maxLinkBacklogBytes + LIMITS.maxRedisRequestBytes) return;
+      this.connection.fail(new LinkFault('backlog', `${backlogBytes} bytes of messages were waiting`));
+    });
+  }
+}

@@ -1,0 +1,270 @@
+/**
+ * Publish and subscribe over all nodes: a message goes to whoever listens at this node, and to every other node, which hands it to those who listen there.
+ * Nothing is kept. The same links carry the turns of clients that wait for keys (service/waiting), and changes of
+ * keys that clients cache (service/tracking).
+ *
+ * The rule: when somebody is told that he listens, every node that is up has a link to his. So whatever is published from then on reaches him, and messages
+ * of one publisher come in order, once or not at all. Links are made with the first message, or with the first who listens; a cluster that has neither pays
+ * nothing. A node that cannot be reached is tried again, and nobody waits for it.
+ */
+import { setTimeout as pause } from 'node:timers/promises';
+import { eventLoopScheduler } from '../../actors/runtime/scheduler.js';
+import { DcacheError } from '../../base/errors.js';
+import type { Logger } from '../../base/log.js';
+import type { Connected } from '../../reports/activity/connected-clients.js';
+import type { TopologyNews } from '../../service/topology.js';
+import { Interest, type InterestChange } from '../../service/tracking/interest.js';
+import { TrackedKeys } from '../../service/tracking/tracked-keys.js';
+import { type LineKeeper, Lines } from '../../service/waiting/lines.js';
+import { Waits } from '../../service/waiting/waits.js';
+import type { KeyWatch } from '../../store/watch/key-watch.js';
+import type { Connection, ConnectionListener } from '../data/connection.js';
+import type { Dialer } from '../../security/dialer.js';
+import { AnsweringEnd } from './answering-end.js';
+import { Channels, Message, type Subject, type Subscriber } from './channels.js';
+import { Notifications } from './notifications.js';
+import { MAX_PAYLOAD_BYTES, PeerLink } from './peer-link.js';
+import type { Answer, Question } from './questions.js';
+
+/** A node that could not be reached is tried again after this. */
+const PAUSE_MS = 500;
+/** While somebody listens here, nodes without a link to this one are asked for one so often, and nobody waits longer for it. */
+const HEARD_CHECK_MS = 1_000;
+
+const NOTHING: Answer = { numbers: [], names: [] };
+
+export interface PubSubParts {
+  readonly topology: Pick<TopologyNews, 'current' | 'listen'>;
+  /** Of the client port, as the others know it. */
+  readonly ownAddress: string;
+  readonly dialer: Dialer;
+  readonly logger: Logger;
+  readonly watch: KeyWatch;
+  /** Has the setting logged, if this node leads Raft; else calls `there` with the client address of the one that does. */
+  readonly setKeyEvents: (letters: string, there: (leader: string) => Promise<void>) => Promise<void>;
+}
+
+export class PubSub {
+  private readonly parts: PubSubParts;
+  private readonly here = new Channels();
+  /** To other nodes, by client address. */
+  private readonly links = new Map<string, PeerLink>();
+  /** Those that could not be reached last, and until when they are not tried again. */
+  private readonly lost = new Map<string, number>();
+  /** Nodes that have a link to this one. */
+  private readonly heardBy = new Map<string, Connection>();
+  /** Links of the client library: each tells who is there. */
+  readonly guests = new Set<() => Connected>();
+  private heardCheck: NodeJS.Timeout | undefined;
+  /** Clients of this node that wait for what a key will have. */
+  readonly waits: Waits;
+  /** Those of all nodes that wait for keys which are led here. */
+  private readonly lines: Lines;
+  readonly tracked: TrackedKeys;
+  readonly notifications: Notifications;
+  /** The other nodes; undefined when they may have changed. */
+  private addresses: readonly string[] | undefined;
+  private closed = false;
+
+  constructor(parts: PubSubParts) {
+    const { topology, ownAddress, watch } = parts;
+    this.parts = parts;
+    topology.listen(() => (this.addresses = undefined));
+    this.notifications = new Notifications(watch, (channel, data) => void this.publish(false, channel, data));
+    this.lines = new Lines(watch, eventLoopScheduler);
+    const interest = new Interest(watch, eventLoopScheduler, (keys) => Promise.resolve(this.tracked.onChanged(keys)));
+    const tell = async (address: string, change: InterestChange): Promise<boolean> => {
+      if (address !== ownAddress) return address !== '' && (await this.linkTo(address)?.ask(change)) !== undefined;
+      interest.change(change);
+      return true;
+    };
+    this.tracked = new TrackedKeys({ topology, tell, scheduler: eventLoopScheduler });
+    const own = this.lines.open();
+    this.waits = new Waits({
+      topology,
+      keeperAt: (address) => (address === ownAddress ? own : address === '' ? undefined : this.linkTo(address)),
+      scheduler: eventLoopScheduler,
+    });
+  }
+
+  /** Returns how many have got it, wherever they are, as soon as that is known. The message leaves before this returns. */
+  publish(isSharded: boolean, channel: Uint8Array, data: Uint8Array): Promise<number> {
+    const answers = this.askOthers({ type: 'publish', isSharded, channel, data });
+    const here = this.here.deliver(new Message(isSharded, channel, data));
+    return answers.then((found) => found.reduce((sum, { numbers }) => sum + (numbers[0] ?? 0), here));
+  }
+
+  /** Resolves when he hears what is published at any node. */
+  async subscribe(subject: Subject, names: readonly Uint8Array[], subscriber: Subscriber): Promise<void> {
+    for (const name of names) this.here.add(subject, name, subscriber);
+    const isHeard = this.beHeard((address) => !this.lost.has(address));
+    if (isHeard !== undefined) await Promise.race([isHeard, pause(HEARD_CHECK_MS, undefined, { ref: false })]);
+  }
+
+  unsubscribe(subject: Subject, names: readonly Uint8Array[], subscriber: Subscriber): void {
+    for (const name of names) this.here.remove(subject, name, subscriber);
+  }
+
+  /**
+   * Changes which events of keys are published. Resolves when all nodes that can be reached go by it; rejects with a DcacheError.
+   * @param letters as `settingOf` gives them
+   */
+  async notifyOf(letters: string): Promise<void> {
+    await this.proposeSetting(letters);
+    await Promise.all([this.notifications.untilSetting(letters), this.askOthers({ type: 'notifies', letters })]);
+  }
+
+  private proposeSetting(letters: string): Promise<void> {
+    return this.parts.setKeyEvents(letters, async (leader) => {
+      const answer = await this.linkTo(leader)?.ask({ type: 'notify', letters });
+      // To set it twice does no harm.
+      if (answer === undefined)
+        throw new DcacheError('NO_LEADER', `the leader, ${leader}, has not answered; try again`);
+      if (answer.failure !== undefined) throw answer.failure;
+    });
+  }
+
+  /** How many listen to each of those, at all nodes. */
+  async count(subject: Subject, names: readonly Uint8Array[]): Promise<readonly number[]> {
+    const others = await this.askOthers({ type: 'count', subject, names });
+    return names.map((name, i) => {
+      return others.reduce((sum, { numbers }) => sum + (numbers[i] ?? 0), this.here.count(subject, name));
+    });
+  }
+
+  /** To what somebody listens at any node; each once. */
+  async names(subject: Subject): Promise<readonly Uint8Array[]> {
+    const others = await this.askOthers({ type: 'names', subject });
+    const all = [...this.here.names(subject), ...others.flatMap(({ names }) => names)];
+    return [...new Map(all.map((name) => [Buffer.from(name).toString('latin1'), name])).values()];
+  }
+
+  /** Takes a link that another node has made. Returns who hears what comes next. @param from where that node takes links */
+  take(connection: Connection, from: string): ConnectionListener {
+    this.heardBy.get(from)?.close();
+    this.heardBy.set(from, connection);
+    connection.maxPayloadBytes = MAX_PAYLOAD_BYTES;
+    // It is up: whatever was thought of it.
+    this.lost.delete(from);
+    const keeper = this.lines.open();
+    const interest = new Interest(this.parts.watch, eventLoopScheduler, async (names) => {
+      // By the end of its own link that node knows that it has missed something.
+      if ((await this.linkTo(from)?.ask({ type: 'changed', names })) === undefined) connection.close();
+    });
+    return new AnsweringEnd({
+      connection,
+      answer: (question) => this.answer(question, keeper, interest),
+      onClosed: (fault) => {
+        keeper.close();
+        interest.close();
+        if (this.heardBy.get(from) === connection) this.heardBy.delete(from);
+        if (fault !== undefined) this.parts.logger.warn({ peer: from, cause: fault.message }, 'a link was given up');
+        if (!this.here.isEmpty) this.checkLater();
+      },
+    });
+  }
+
+  close(): void {
+    this.closed = true;
+    clearTimeout(this.heardCheck);
+    for (const link of [...this.links.values(), ...this.heardBy.values()]) link.close();
+  }
+
+  private answer(question: Question, keeper: LineKeeper, interest: Interest): Answer | Promise<Answer> {
+    switch (question.type) {
+      case 'publish': {
+        const { isSharded, channel, data } = question;
+        return { numbers: [this.here.deliver(new Message(isSharded, channel, data))], names: [] };
+      }
+      case 'count':
+        return { numbers: question.names.map((name) => this.here.count(question.subject, name)), names: [] };
+      case 'names':
+        return { numbers: [], names: this.here.names(question.subject) };
+      case 'hear':
+        return this.hear(question.address);
+      case 'turn':
+        return keeper.untilTurn(question.ticket).then((isTurn) => ({ numbers: [Number(isTurn)], names: [] }));
+      case 'leave':
+        keeper.leave(question.number);
+        return NOTHING;
+      case 'track':
+      case 'untrack':
+      case 'prefixes':
+        interest.change(question);
+        return NOTHING;
+      case 'changed':
+        this.tracked.onChanged(question.names);
+        return NOTHING;
+      case 'notify':
+        return this.proposeSetting(question.letters).then(() => NOTHING);
+      case 'notifies':
+        return this.notifications.untilSetting(question.letters).then(() => NOTHING);
+      default:
+        throw new DcacheError('INVALID_ARGUMENT', `a node has no ${question.type} for another one`);
+    }
+  }
+
+  /** It is asked something, so that the link stands when there is an answer. */
+  private async hear(address: string): Promise<Answer> {
+    this.lost.delete(address);
+    if (this.others.includes(address))
+      await this.linkTo(address)?.ask({ type: 'count', subject: 'channel', names: [] });
+    return NOTHING;
+  }
+
+  private get others(): readonly string[] {
+    const { topology, ownAddress } = this.parts;
+    this.addresses ??= topology.current.nodes.filter((address) => address !== ownAddress);
+    return this.addresses;
+  }
+
+  /** Asks all nodes that can be reached. Their answers, without those that never came. */
+  private async askOthers(question: Question): Promise<readonly Answer[]> {
+    const asked = this.others.flatMap((address) => {
+      const wasLost = this.lost.has(address);
+      const link = this.linkTo(address);
+      // Who was away is not waited for.
+      return link === undefined || (wasLost && !link.isReady) ? [] : [link.ask(question)];
+    });
+    const answers = await Promise.all(asked);
+    return answers.filter((answer) => answer !== undefined);
+  }
+
+  /** Undefined while it is not tried. */
+  private linkTo(address: string): PeerLink | undefined {
+    const known = this.links.get(address);
+    if (known !== undefined || this.closed) return known;
+    if ((this.lost.get(address) ?? -Infinity) > performance.now()) return undefined;
+    const { clusterId } = this.parts.topology.current;
+    const { ownAddress, dialer } = this.parts;
+    const link = new PeerLink(address, {
+      greeting: { clusterId, address: ownAddress },
+      dialer,
+      onOver: () => {
+        if (this.links.get(address) === link) this.links.delete(address);
+        if (link.hasStood) this.lost.delete(address);
+        else this.lost.set(address, performance.now() + PAUSE_MS);
+        if (link.hasStood) this.tracked.onLinkLost(address);
+      },
+    });
+    this.links.set(address, link);
+    return link;
+  }
+
+  /** Resolves when each of the nodes that are meant has a link to this one, or cannot be reached; undefined: they have. */
+  private beHeard(isMeant: (address: string) => boolean): Promise<unknown> | undefined {
+    const deaf = this.others.filter((address) => !this.heardBy.has(address));
+    if (deaf.length === 0) return undefined;
+    this.checkLater();
+    const question: Question = { type: 'hear', address: this.parts.ownAddress };
+    return Promise.all(deaf.filter(isMeant).flatMap((address) => this.linkTo(address)?.ask(question) ?? []));
+  }
+
+  private checkLater(): void {
+    if (this.heardCheck !== undefined || this.closed) return;
+    this.heardCheck = setTimeout(() => {
+      this.heardCheck = undefined;
+      if (!this.here.isEmpty) void this.beHeard(() => true);
+    }, HEARD_CHECK_MS).unref();
+  }
+}

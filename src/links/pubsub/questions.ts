@@ -1,0 +1,230 @@
+/** What nodes ask one another about channels and clients that wait, and the frames in which they do. */
+import { ByteReader, MalformedBytes } from '../../base/byte-reader.js';
+import { ByteWriter } from '../../base/byte-writer.js';
+import { DcacheError, isErrorCode } from '../../base/errors.js';
+import type { InterestChange } from '../../service/tracking/interest.js';
+import type { Ticket } from '../../service/waiting/lines.js';
+import { FRAME_HEADER_BYTES, type FrameType, LinkFault, PAYLOAD_UNIT_BYTES, sealFrame } from '../data/frame.js';
+import { Message, type Subject } from './channels.js';
+
+export type Question =
+  /** Hands a message to all who listen there. Answered with how many they are. */
+  | {
+      readonly type: 'publish';
+      readonly isSharded: boolean;
+      readonly channel: Uint8Array;
+      readonly data: Uint8Array;
+    }
+  /** How many listen to each of those. */
+  | { readonly type: 'count'; readonly subject: Subject; readonly names: readonly Uint8Array[] }
+  /** To what somebody listens. */
+  | { readonly type: 'names'; readonly subject: Subject }
+  /** Answered when that node, which has listeners, hears what is published there. */
+  | { readonly type: 'hear'; readonly address: string }
+  /** As a LineKeeper is asked: answered with 1 when it is that client's turn, with 0 when he has left. */
+  | { readonly type: 'turn'; readonly ticket: Ticket }
+  /** The number of a ticket. */
+  | { readonly type: 'leave'; readonly number: number }
+  /** `notify`: has the Raft leader change which events of keys are published. `notifies`: answered when that node goes by it. */
+  | { readonly type: 'notify' | 'notifies'; readonly letters: string }
+  /** Of which keys that node is to be told, for as long as this link stands. */
+  | InterestChange
+  /** Those have changed, or without any, all. Answered when the clients there are told. */
+  | { readonly type: 'changed'; readonly names: readonly Uint8Array[] }
+  /** Of a client: tells him from now on what is published there, under the number of this question. */
+  | { readonly type: 'listen'; readonly subject: Subject; readonly name: Uint8Array }
+  /** Ends what the question of that number has begun. */
+  | { readonly type: 'unlisten'; readonly number: number };
+
+export interface Answer {
+  readonly numbers: readonly number[];
+  readonly names: readonly Uint8Array[];
+  /** Why there is none. */
+  readonly failure?: DcacheError;
+}
+
+/** Position is the number on the wire. */
+const TYPES = [
+  'publish',
+  'count',
+  'names',
+  'hear',
+  'listen',
+  'unlisten',
+  'turn',
+  'leave',
+  'notify',
+  'notifies',
+  'track',
+  'untrack',
+  'prefixes',
+  'changed',
+] as const;
+const SUBJECTS = ['channel', 'pattern', 'shard'] as const;
+const HEADER_ROOM = new Uint8Array(FRAME_HEADER_BYTES);
+
+/** Questions, or answers, that leave together: each has a number above 0 in front. */
+export class Batch {
+  private writer = new ByteWriter().raw(HEADER_ROOM);
+
+  get isEmpty(): boolean {
+    return this.writer.length === FRAME_HEADER_BYTES;
+  }
+
+  addQuestion(number: number, question: Question): void {
+    writeQuestion(this.writer.varint(number).uint8(TYPES.indexOf(question.type)), question);
+  }
+
+  /** For whoever has asked for it by the question of that number. */
+  addMessage(number: number, { channel, data }: Message): void {
+    this.writer.varint(number).lengthAndBytes(channel).lengthAndBytes(data);
+  }
+
+  addAnswer(number: number, { numbers, names, failure }: Answer): void {
+    this.writer.varint(number).varint(numbers.length);
+    for (const one of numbers) this.writer.varint(one);
+    writeNames(this.writer, names);
+    this.writer.lengthAndBytes(Buffer.from(failure?.code ?? ''));
+    if (failure !== undefined) this.writer.lengthAndBytes(Buffer.from(failure.message));
+  }
+
+  /** The frame. The next batch begins. */
+  take(type: Extract<FrameType, 'requests' | 'answers' | 'messages'>): Uint8Array {
+    const frame = this.writer.uint8(0).align(PAYLOAD_UNIT_BYTES).finish();
+    sealFrame(type, frame);
+    this.writer = new ByteWriter().raw(HEADER_ROOM);
+    return frame;
+  }
+}
+
+/** Bytes are views of `payload`. @throws LinkFault */
+export function questionsIn(payload: Uint8Array): readonly (readonly [number, Question])[] {
+  return itemsIn(payload, readQuestion);
+}
+
+/** @throws LinkFault */
+export function answersIn(payload: Uint8Array): readonly (readonly [number, Answer])[] {
+  return itemsIn(payload, (reader) => {
+    const numbers = Array.from({ length: countIn(reader) }, () => reader.varint());
+    const names = readNames(reader);
+    const code = textIn(reader);
+    if (code === '') return { numbers, names };
+    const failure = new DcacheError(isErrorCode(code) ? code : 'OUTCOME_UNKNOWN', textIn(reader));
+    return { numbers, names, failure };
+  });
+}
+
+/** Bytes are views of `payload`. @throws LinkFault */
+export function messagesIn(payload: Uint8Array): readonly (readonly [number, Message])[] {
+  return itemsIn(payload, (reader) => new Message(false, reader.lengthAndBytes(), reader.lengthAndBytes()));
+}
+
+function textIn(reader: ByteReader): string {
+  return Buffer.from(reader.lengthAndBytes()).toString();
+}
+
+/** Each item has a byte at least. */
+function countIn(reader: ByteReader): number {
+  const count = reader.varint();
+  if (count > reader.remaining) throw new MalformedBytes(`${count} items in ${reader.remaining} bytes`);
+  return count;
+}
+
+function writeQuestion(writer: ByteWriter, question: Question): ByteWriter {
+  switch (question.type) {
+    case 'publish':
+      return writer.uint8(Number(question.isSharded)).lengthAndBytes(question.channel).lengthAndBytes(question.data);
+    case 'count':
+      return writeNames(writer.uint8(SUBJECTS.indexOf(question.subject)), question.names);
+    case 'names':
+      return writer.uint8(SUBJECTS.indexOf(question.subject));
+    case 'hear':
+      return writer.lengthAndBytes(Buffer.from(question.address));
+    case 'turn': {
+      const { id, sinceMs, isBack, kind, key } = question.ticket;
+      writer.varint(id).varint(sinceMs).uint8(Number(isBack));
+      return writer.lengthAndBytes(Buffer.from(kind)).lengthAndBytes(key);
+    }
+    case 'notify':
+    case 'notifies':
+      return writer.lengthAndBytes(Buffer.from(question.letters));
+    case 'track':
+    case 'untrack':
+    case 'prefixes':
+    case 'changed':
+      return writeNames(writer, question.names);
+    case 'listen':
+      return writer.uint8(SUBJECTS.indexOf(question.subject)).lengthAndBytes(question.name);
+    case 'unlisten':
+    case 'leave':
+      return writer.varint(question.number);
+  }
+}
+
+function readQuestion(reader: ByteReader): Question {
+  const type = TYPES[reader.uint8()];
+  switch (type) {
+    case 'publish':
+      return {
+        type,
+        isSharded: reader.uint8() === 1,
+        channel: reader.lengthAndBytes(),
+        data: reader.lengthAndBytes(),
+      };
+    case 'count':
+      return { type, subject: readSubject(reader), names: readNames(reader) };
+    case 'names':
+      return { type, subject: readSubject(reader) };
+    case 'hear':
+      return { type, address: textIn(reader) };
+    case 'turn': {
+      const [id, sinceMs, isBack] = [reader.varint(), reader.varint(), reader.uint8() === 1];
+      return { type, ticket: { id, sinceMs, isBack, kind: textIn(reader), key: reader.lengthAndBytes() } };
+    }
+    case 'notify':
+    case 'notifies':
+      return { type, letters: textIn(reader) };
+    case 'track':
+    case 'untrack':
+    case 'prefixes':
+    case 'changed':
+      return { type, names: readNames(reader) };
+    case 'listen':
+      return { type, subject: readSubject(reader), name: reader.lengthAndBytes() };
+    case 'unlisten':
+    case 'leave':
+      return { type, number: reader.varint() };
+    default:
+      throw new MalformedBytes('a question of an unknown type');
+  }
+}
+
+function readSubject(reader: ByteReader): Subject {
+  const subject = SUBJECTS[reader.uint8()];
+  if (subject === undefined) throw new MalformedBytes('an unknown kind of channel');
+  return subject;
+}
+
+function writeNames(writer: ByteWriter, names: readonly Uint8Array[]): ByteWriter {
+  writer.varint(names.length);
+  for (const name of names) writer.lengthAndBytes(name);
+  return writer;
+}
+
+function readNames(reader: ByteReader): readonly Uint8Array[] {
+  return Array.from({ length: countIn(reader) }, () => reader.lengthAndBytes());
+}
+
+function itemsIn<Item>(payload: Uint8Array, read: (reader: ByteReader) => Item): (readonly [number, Item])[] {
+  const items: (readonly [number, Item])[] = [];
+  try {
+    const reader = new ByteReader(payload);
+    for (let number = reader.varint(); number !== 0; number = reader.varint()) items.push([number, read(reader)]);
+    reader.align(PAYLOAD_UNIT_BYTES);
+    reader.end();
+    return items;
+  } catch (error) {
+    if (error instanceof MalformedBytes) throw new LinkFault('malformed', `a frame cannot be read: ${error.message}`);
+    throw error;
+  }
+}

@@ -1,0 +1,25 @@
+/** Which channels somebody may listen to and publish on. */
+import { mayUseKey, type User } from '../../cluster/users.js';
+import type { Visitor } from '../../service/access.js';
+import { literalPrefix, matchesGlob } from '../../redis/glob.js';
+import type { Subject } from './channels.js';
+
+const STAR = 0x2a;
+
+export function mayUseChannel(visitor: Visitor, name: Uint8Array, subject: Subject = 'channel'): boolean {
+  if (visitor.isFree()) return true;
+  const { user } = visitor;
+  return user !== undefined && hasChannel(user, name, subject === 'pattern');
+}
+
+function hasChannel(user: User, name: Uint8Array, isPattern: boolean): boolean {
+  const { channels } = user;
+  if (channels === undefined) return mayUseKey(user, isPattern ? literalPrefix(name) : name);
+  return channels.some((own) => (isPattern ? covers(own, name) : matchesGlob(own, name)));
+}
+
+/** Whether it is plain to see that whatever fits `pattern` fits `own`: they are the same, or `own` is a beginning of it and a star. */
+function covers(own: Uint8Array, pattern: Uint8Array): boolean {
+  const isBeginning = own.at(-1) === STAR && Buffer.compare(literalPrefix(own), own.subarray(0, -1)) === 0;
+  return Buffer.compare(own, pattern) === 0 || (isBeginning && matchesGlob(own, literalPrefix(pattern)));
+}

@@ -1,0 +1,330 @@
+/** Expressions of Lua as functions of JavaScript, made once and run often: nothing is evaluated as text. */
+import { assertNever } from '../base/assert.js';
+import { calculate, remainder, type Machine } from './machine.js';
+import type { Outcome } from './pause.js';
+import type { Frame, Place, Scope } from './scope.js';
+import type { Expression, FunctionBody, Operator } from './syntax.js';
+import { LuaTable, isTruthy, NOTHING, type LuaFunction, type Value, type Values } from './values.js';
+
+export type Evaluate = (frame: Frame) => Value;
+export type EvaluateAll = (frame: Frame) => Values;
+
+type ExpressionOf<Type extends Expression['type']> = Extract<Expression, { readonly type: Type }>;
+
+const EVENTS = { '+': '__add', '-': '__sub', '*': '__mul', '/': '__div', '%': '__mod', '^': '__pow' } as const;
+
+/** What an operator, a value or a statement takes by itself. */
+const PART_STEPS = 0.15;
+const POWER_STEPS = 2;
+const FUNCTION_STEPS = 1;
+
+export class Expressions {
+  private readonly machine: Machine;
+  /** Of the function whose text is at its turn. */
+  scope: Scope;
+  /** Of a function: what makes it when its text is run. */
+  private readonly functionOf: (made: FunctionBody) => (frame: Frame) => LuaFunction;
+  private level = 0;
+  /** Of the text that is at its turn: what it takes to run it once, in steps. */
+  private steps = 0;
+
+  constructor(machine: Machine, scope: Scope, functionOf: Expressions['functionOf']) {
+    this.machine = machine;
+    this.scope = scope;
+    this.functionOf = functionOf;
+  }
+
+  /** In a function of its own. */
+  within<Result>(scope: Scope, work: () => Result): Result {
+    const around = { scope: this.scope, level: this.level };
+    [this.scope, this.level] = [scope, 0];
+    const result = work();
+    [this.scope, this.level] = [around.scope, around.level];
+    return result;
+  }
+
+  /** Text that runs more or less often than what is around it, and what it takes each time. */
+  weighed<Result>(work: () => Result): { readonly made: Result; readonly steps: number } {
+    const around = this.steps;
+    this.steps = 0;
+    const made = work();
+    const { steps } = this;
+    this.steps = around;
+    return { made, steps };
+  }
+
+  /** A level deeper in the text. */
+  nested<Result>(work: () => Result): Result {
+    this.steps += PART_STEPS;
+    this.level++;
+    this.scope.levels = Math.max(this.scope.levels, this.level);
+    const result = work();
+    this.level--;
+    return result;
+  }
+
+  /** One value. */
+  one(node: Expression): Evaluate {
+    return this.nested(() => this.oneOf(node));
+  }
+
+  /** Several values, the last one with all that it gives. */
+  all(nodes: readonly Expression[]): EvaluateAll {
+    const last = nodes.at(-1);
+    if (last === undefined) return () => NOTHING;
+    if (last.type !== 'call' && last.type !== 'rest') return each(nodes.map((node) => this.one(node)));
+    const first = nodes.slice(0, -1).map((node) => this.one(node));
+    const rest = this.nested(() => (last.type === 'call' ? this.call(last) : (frame: Frame): Values => frame.rest));
+    if (first.length === 0) return rest;
+    return (frame) => {
+      const values = valuesOfEach(first, frame);
+      for (const value of rest(frame)) values.push(value);
+      return values;
+    };
+  }
+
+  /** As `all` of nothing but a call, which may pause where the function around may (pause.ts). Undefined: they are something else. */
+  pausing(nodes: readonly Expression[]): ((frame: Frame) => Outcome) | undefined {
+    const [node] = nodes;
+    if (nodes.length !== 1 || node?.type !== 'call' || node.method !== undefined) return undefined;
+    const { machine } = this;
+    const [of, args] = this.nested(() => [this.one(node.base), this.all(node.args)] as const);
+    const [name, line] = [this.nameOf(node.base), node.line];
+    return (frame) => {
+      const callee = of(frame);
+      const values = args(frame);
+      machine.line = line;
+      return frame.mayPause ? machine.callPausing(callee, values, name) : machine.call(callee, values, name);
+    };
+  }
+
+  /** How a variable is set that is there. */
+  assign({ in: list, at }: Place): (frame: Frame, value: Value) => void {
+    if (list === 'locals') return (frame, value) => void (frame.locals[at] = value);
+    return (frame, value) => {
+      const cell = frame[list][at];
+      if (cell !== undefined) cell.value = value;
+    };
+  }
+
+  /** As Lua names it in messages. */
+  nameOf(node: Expression): string {
+    switch (node.type) {
+      case 'name': {
+        const place = this.scope.find(node.name);
+        const kind = place === undefined ? 'global' : place.in === 'kept' ? 'upvalue' : 'local';
+        return `${kind} '${node.name}'`;
+      }
+      case 'index':
+        return `field '${node.key.type === 'constant' && typeof node.key.value === 'string' ? node.key.value : '?'}'`;
+      default:
+        return '';
+    }
+  }
+
+  private oneOf(node: Expression): Evaluate {
+    switch (node.type) {
+      case 'constant': {
+        const { value } = node;
+        return () => value;
+      }
+      case 'rest':
+        return (frame) => frame.rest[0];
+      case 'single':
+        return this.one(node.of);
+      case 'call': {
+        const call = this.call(node);
+        return (frame) => call(frame)[0];
+      }
+      case 'name':
+        return this.variable(node);
+      case 'function':
+        this.steps += FUNCTION_STEPS;
+        return this.functionOf(node);
+      case 'table':
+        return this.table(node);
+      case 'and': {
+        const [left, right] = [this.one(node.left), this.one(node.right)];
+        return (frame) => {
+          const value = left(frame);
+          return isTruthy(value) ? right(frame) : value;
+        };
+      }
+      case 'or': {
+        const [left, right] = [this.one(node.left), this.one(node.right)];
+        return (frame) => {
+          const value = left(frame);
+          return isTruthy(value) ? value : right(frame);
+        };
+      }
+      case 'unary':
+        return this.unary(node);
+      case 'binary':
+        return this.binary(node);
+      case 'index':
+        return this.index(node);
+      default:
+        return assertNever(node, 'expression');
+    }
+  }
+
+  private call({ base, method, args: given, line }: ExpressionOf<'call'>): EvaluateAll {
+    const { machine } = this;
+    const of = this.one(base);
+    const args = this.all(given);
+    if (method === undefined) {
+      const name = this.nameOf(base);
+      return (frame) => {
+        const callee = of(frame);
+        const values = args(frame);
+        machine.line = line;
+        return typeof callee === 'function' ? callee(values) : machine.call(callee, values, name);
+      };
+    }
+    const ofName = this.nameOf(base);
+    return (frame) => {
+      const self = of(frame);
+      machine.line = line;
+      const callee = machine.index(self, method, ofName);
+      const values = [self, ...args(frame)];
+      machine.line = line;
+      return machine.call(callee, values, `method '${method}'`);
+    };
+  }
+
+  private variable({ name, line }: ExpressionOf<'name'>): Evaluate {
+    const { machine } = this;
+    const place = this.scope.find(name);
+    if (place === undefined) {
+      const { globals } = machine;
+      return () => {
+        const value = globals.get(name);
+        if (value !== undefined) return value;
+        machine.line = line;
+        return machine.index(globals, name);
+      };
+    }
+    const { at } = place;
+    if (place.in === 'locals') return (frame) => frame.locals[at];
+    return place.in === 'cells' ? (frame) => frame.cells[at]?.value : (frame) => frame.kept[at]?.value;
+  }
+
+  private index({ base, key, line }: ExpressionOf<'index'>): Evaluate {
+    const { machine } = this;
+    const [of, at] = [this.one(base), this.one(key)];
+    const name = this.nameOf(base);
+    return (frame) => {
+      const target = of(frame);
+      const field = at(frame);
+      const raw = target instanceof LuaTable ? target.get(field) : undefined;
+      if (raw !== undefined) return raw;
+      machine.line = line;
+      return machine.index(target, field, name);
+    };
+  }
+
+  private table({ items, fields }: ExpressionOf<'table'>): Evaluate {
+    const { machine } = this;
+    const listed = this.all(items);
+    const named = fields.map(({ key, value }) => [this.one(key), this.one(value)] as const);
+    return (frame) => {
+      const values = listed(frame);
+      machine.make(64 + 8 * values.length);
+      const table = new LuaTable([...values]);
+      for (const [keyOf, valueOf] of named) {
+        const [key, value] = [keyOf(frame), valueOf(frame)];
+        // What is listed counts more, wherever it stands.
+        if (typeof key !== 'number' || !(key >= 1 && key <= values.length)) machine.setRaw(table, key, value);
+      }
+      return table;
+    };
+  }
+
+  private unary({ operator, argument, line }: ExpressionOf<'unary'>): Evaluate {
+    const { machine } = this;
+    const of = this.one(argument);
+    const name = this.nameOf(argument);
+    switch (operator) {
+      case 'not':
+        return (frame) => !isTruthy(of(frame));
+      case '-':
+        return (frame) => {
+          const value = of(frame);
+          if (typeof value === 'number') return -value;
+          machine.line = line;
+          return machine.arithmetic('__unm', value, value, [name, name]);
+        };
+      case '#':
+        return (frame) => {
+          const value = of(frame);
+          machine.line = line;
+          return machine.lengthOf(value, name);
+        };
+      default:
+        return assertNever(operator, 'operator');
+    }
+  }
+
+  private binary({ operator, left, right, line }: ExpressionOf<'binary'>): Evaluate {
+    const { machine } = this;
+    const [a, b] = [this.one(left), this.one(right)];
+    if (operator === '^') this.steps += POWER_STEPS;
+    const names = [this.nameOf(left), this.nameOf(right)] as const;
+    const work = workOf(machine, operator, names);
+    const fast = typeof work === 'function' ? undefined : work.ofNumbers;
+    const any = typeof work === 'function' ? work : work.ofAny;
+    return (frame) => {
+      const first = a(frame);
+      const second = b(frame);
+      if (fast !== undefined && typeof first === 'number' && typeof second === 'number') return fast(first, second);
+      machine.line = line;
+      return any(first, second);
+    };
+  }
+}
+
+type Work = (a: Value, b: Value) => Value;
+
+function workOf(
+  machine: Machine,
+  operator: Operator,
+  names: readonly [string, string],
+): Work | { readonly ofNumbers: (a: number, b: number) => Value; readonly ofAny: Work } {
+  switch (operator) {
+    case '==':
+      return (a, b) => machine.equals(a, b);
+    case '~=':
+      return (a, b) => !machine.equals(a, b);
+    case '<':
+      return (a, b) => machine.isLess(a, b);
+    case '<=':
+      return (a, b) => machine.isAtMost(a, b);
+    case '>':
+      return (a, b) => machine.isLess(b, a);
+    case '>=':
+      return (a, b) => machine.isAtMost(b, a);
+    case '..':
+      return (a, b) => machine.concat(a, b, names);
+    default: {
+      const event = EVENTS[operator];
+      const ofAny: Work = (a, b) => machine.arithmetic(event, a, b, names);
+      if (operator === '+') return { ofNumbers: (a, b) => a + b, ofAny };
+      if (operator === '-') return { ofNumbers: (a, b) => a - b, ofAny };
+      if (operator === '%') return { ofNumbers: remainder, ofAny };
+      return { ofNumbers: (a, b) => calculate(event, a, b), ofAny };
+    }
+  }
+}
+
+function each(evaluate: readonly Evaluate[]): EvaluateAll {
+  const [a, b, c] = evaluate;
+  if (a !== undefined && b === undefined) return (frame) => [a(frame)];
+  if (a !== undefined && b !== undefined && c === undefined) return (frame) => [a(frame), b(frame)];
+  return (frame) => valuesOfEach(evaluate, frame);
+}
+
+function valuesOfEach(evaluate: readonly Evaluate[], frame: Frame): Value[] {
+  const values = new Array<Value>(evaluate.length);
+  for (let i = 0; i < values.length; i++) values[i] = evaluate[i]?.(frame);
+  return values;
+}

@@ -1,0 +1,94 @@
+/** Collections without a store: their fields are at hand, as in a dump, or before they are written. */
+import { assert } from '../../base/assert.js';
+import { EMPTY_BYTES, toLatin1 } from '../../base/bytes.js';
+import { eachFieldIn, type Field } from '../../store/hashes/fields.js';
+import { encodeValues } from '../../store/hashes/hash-answers.js';
+import type { KeyRequest } from '../../store/requests.js';
+import { forEachPaced, mapPaced, type Paced, sortPaced } from '../pacing.js';
+import { type KeyAnswer, NOTHING } from '../plan.js';
+import type { Steps } from './collection-draft.js';
+import { List } from './list-commands.js';
+import { memberIn, scoreIn, SortedSet } from './sorted-set.js';
+import { inOrder } from './sorted-set-range-commands.js';
+
+/** Of a set, a list or a sorted set; only that has scores. */
+export interface Element {
+  readonly bytes: Uint8Array;
+  readonly score?: number;
+}
+
+type OfElements = 'set' | 'list' | 'zset';
+
+/** By name, in Latin-1. */
+type Fields = Map<string, Uint8Array>;
+
+/** Of a list, in their order. @param fields as fields.ts has them */
+export function* elementsIn(of: OfElements, fields: Uint8Array): Paced<readonly Element[]> {
+  if (of === 'set') return yield* mapPaced(eachFieldIn(fields), ({ name }) => ({ bytes: name }));
+  if (of === 'zset') {
+    const elements: Element[] = [];
+    yield* forEachPaced(eachFieldIn(fields), ({ name, value }) => {
+      const bytes = memberIn(name);
+      if (bytes !== undefined) elements.push({ bytes, score: scoreIn(value) });
+    });
+    return elements;
+  }
+  const read = yield* readerOf(fields);
+  return yield* read(function* () {
+    const list = yield* List.open(EMPTY_BYTES);
+    return yield* mapPaced(yield* list.slice(0, list.length), (bytes) => ({ bytes }));
+  });
+}
+
+/** Those of a collection that has these elements. Until the last field is there, it seems to be empty. */
+export function* fieldsOfNew(of: OfElements, elements: readonly Element[]): Paced<readonly Field[]> {
+  if (of === 'set') return yield* mapPaced(elements, ({ bytes }) => ({ name: bytes, value: EMPTY_BYTES }));
+  return yield* fieldsMadeBy(function* () {
+    if (of === 'list') {
+      const list = yield* List.open(EMPTY_BYTES);
+      yield* list.push('right', yield* mapPaced(elements, ({ bytes }) => bytes));
+      return yield* list.save();
+    }
+    const set = yield* SortedSet.open(EMPTY_BYTES);
+    const members = yield* mapPaced(elements, ({ bytes, score = 0 }) => ({ member: bytes, score }));
+    yield* set.fill(yield* sortPaced(members, inOrder));
+    return yield* set.save();
+  });
+}
+
+/** What carries out steps that read the collection with these fields. @param all as fields.ts has them */
+export function* readerOf(all: Uint8Array): Paced<<Result>(work: () => Steps<Result>) => Paced<Result>> {
+  const known: Fields = new Map();
+  yield* forEachPaced(eachFieldIn(all), ({ name, value }) => known.set(toLatin1(name), value));
+  return (work) => run(work, (request) => answerTo(request, known));
+}
+
+/** Those of the collection that `work` begins, and saves once. */
+export function* fieldsMadeBy(work: () => Steps<void>): Paced<readonly Field[]> {
+  let fields: readonly Field[] = [];
+  yield* run(work, (request) => {
+    if (request.type !== 'change-hash') return NOTHING;
+    if (request.change.type === 'set') fields = fields.concat(request.change.fields);
+    return { type: 'change-hash', count: 0, value: null, version: 0 };
+  });
+  return fields;
+}
+
+/** Requests that are answered between two pauses. */
+const PAGES_A_PIECE = 50;
+
+function* run<Result>(work: () => Steps<Result>, answer: (request: KeyRequest) => KeyAnswer): Paced<Result> {
+  const steps = work();
+  let next = steps.next();
+  for (let count = 1; next.done !== true; count++) {
+    if (next.value === undefined || count % PAGES_A_PIECE === 0) yield;
+    next = steps.next(next.value === undefined ? NOTHING : answer(next.value));
+  }
+  return next.value;
+}
+
+function answerTo(request: KeyRequest, fields: Fields): KeyAnswer {
+  assert(request.type === 'get' && request.hash?.type === 'fields', 'fields at hand are read by their names');
+  const values = request.hash.names.map((name) => fields.get(toLatin1(name)));
+  return { type: 'get', value: encodeValues(values), version: 0 };
+}

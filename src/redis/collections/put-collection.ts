@@ -1,0 +1,113 @@
+/**
+ * Gives a key a whole collection, of any size, in one step. One that is more than a request takes grows under another key of the same slot first, and is
+ * then renamed. That key has a short time to live, so that nothing stays of it if this node dies; meanwhile `SCAN` finds it.
+ */
+import { randomBytes } from 'node:crypto';
+import { DcacheError } from '../../base/errors.js';
+import { crc16, SLOT_COUNT, slotOf } from '../../cluster/slots.js';
+import type { Ask } from '../../service/ask.js';
+import { chunksOf } from '../../service/whole-collections.js';
+import type { Collection } from '../../store/collection.js';
+import type { Field } from '../../store/hashes/fields.js';
+import { ALWAYS, type KeyRequest, type Lifetime, type SeenKey } from '../../store/requests.js';
+import { carryOutAtOnce } from '../commands-at-once.js';
+
+export interface WholeCollection {
+  readonly of: Collection;
+  /** None: the key ends. */
+  readonly fields: Iterable<Field>;
+  readonly lifetime: Lifetime;
+}
+
+/** From the last fields that were added. */
+const WHILE_GROWING: Lifetime = { type: 'ttl', ttlMs: 60_000 };
+
+/** The version that the key has then. Undefined, and nothing is done, if it is not as `unchanged` has it. */
+export async function putCollection(
+  ask: Ask,
+  key: Uint8Array,
+  { of, fields, lifetime }: WholeCollection,
+  unchanged: readonly SeenKey[],
+): Promise<number | undefined> {
+  const chunks = chunksOf(fields);
+  let chunk = chunks.next();
+  const first = chunk.done === true ? [] : chunk.value;
+  chunk = chunks.next();
+  if (chunk.done === true) {
+    const requests = [{ type: 'delete', key, condition: ALWAYS } as const, ...adding(key, of, first, lifetime)];
+    return (await transact(ask, key, unchanged, requests))?.version;
+  }
+  const other = keyBeside(key);
+  let count = first.length;
+  let seen = await transact(ask, other, [], adding(other, of, first, WHILE_GROWING));
+  try {
+    for (; chunk.done !== true && seen !== undefined; chunk = chunks.next()) {
+      count += chunk.value.length;
+      seen = await transact(ask, other, [seen], adding(other, of, chunk.value, WHILE_GROWING));
+    }
+    // It may have had to make room for its own fields.
+    if (seen?.fieldCount !== count) throw copyEnded();
+    const commands = [[Buffer.from('rename'), other, key], commandFor(key, lifetime)];
+    const list = { watched: [seen, ...unchanged], commands, readsOnly: false };
+    const answer = await carryOutAtOnce({ protocol: 2 }, ask, [other, key], list);
+    if (Array.isArray(answer)) return (await transact(ask, key, [], []))?.version;
+    if (answer !== 'changed')
+      throw new DcacheError(
+        'VALUE_TOO_LARGE',
+        'a collection of this size needs release 0.3.0 on all nodes; nothing is done',
+      );
+    if ((await transact(ask, other, [seen], [])) === undefined) throw copyEnded();
+    return undefined;
+  } finally {
+    await ask({ type: 'delete', key: other, condition: ALWAYS }).catch((error: unknown) => {
+      // Its time to live sees to it; what the client has asked for stands as it is.
+      if (!(error instanceof DcacheError)) throw error;
+    });
+  }
+}
+
+const copyEnded = (): DcacheError =>
+  new DcacheError('STORE_FULL', 'the collection was evicted or flushed while it was written; nothing is done');
+
+function adding(key: Uint8Array, of: Collection, fields: readonly Field[], lifetime: Lifetime): readonly KeyRequest[] {
+  const change: KeyRequest = { type: 'change-hash', key, change: { type: 'set', fields, of } };
+  return lifetime.type === 'forever' ? [change] : [change, { type: 'expire', key, lifetime }];
+}
+
+function commandFor(key: Uint8Array, lifetime: Lifetime): readonly Uint8Array[] {
+  if (lifetime.type === 'ttl') return [Buffer.from('pexpire'), key, Buffer.from(`${lifetime.ttlMs}`)];
+  return lifetime.type === 'until'
+    ? [Buffer.from('pexpireat'), key, Buffer.from(`${lifetime.atMs}`)]
+    : [Buffer.from('persist'), key];
+}
+
+/** The key as it is behind the requests; undefined if it was not as it had been seen. */
+async function transact(
+  ask: Ask,
+  key: Uint8Array,
+  unchanged: readonly SeenKey[],
+  requests: readonly KeyRequest[],
+): Promise<(SeenKey & { readonly fieldCount: number }) | undefined> {
+  const answer = await ask({ type: 'transaction', key, unchanged, requests: [...requests, { type: 'inspect', key }] });
+  const replies = (answer.type === 'transaction' && answer.replies) || [];
+  for (const reply of replies) if (reply.type === 'rejected') throw new DcacheError(reply.code, reply.message);
+  const last = replies.at(-1);
+  return last?.type === 'inspect'
+    ? { key, version: last.version, expiresAtMs: last.expiresAtMs, fieldCount: last.fieldCount ?? 0 }
+    : undefined;
+}
+
+/** It begins as `key` does, so that it is in its database and its user may write it. Its last bytes bring it to the slot. */
+export function keyBeside(key: Uint8Array): Buffer {
+  const slot = slotOf(key);
+  // A checksum goes on as if the bytes that follow had it added, and stood alone.
+  const pair = Buffer.alloc(2);
+  while (crc16(pair) % SLOT_COUNT !== slot) pair.writeUInt16BE(pair.readUInt16BE() + 1);
+  for (;;) {
+    const other = Buffer.concat([key, Buffer.from(`:being-written:${randomBytes(8).toString('hex')}..`)]);
+    const end = other.length - 2;
+    other.writeUInt16BE(pair.readUInt16BE() ^ crc16(other, 0, end), end);
+    // Unless a brace has come of it.
+    if (slotOf(other) === slot) return other;
+  }
+}

@@ -1,0 +1,57 @@
+/** Fields of a hash or a set at random, each from a bucket at a random place. Which ones is decided once: replicas are told the outcome. */
+import { EMPTY_BYTES, toLatin1 } from '../../base/bytes.js';
+import { LIMITS } from '../../base/limits.js';
+import { SCAN_END } from '../../store/hashes/buckets.js';
+import { eachFieldIn, type Field, fieldsIn } from '../../store/hashes/fields.js';
+import { CommandError, wrongType } from '../command.js';
+import { ITEMS_A_PIECE, mapPaced, type Paced } from '../pacing.js';
+import { asked } from '../plan.js';
+import type { Steps } from './collection-draft.js';
+
+/** About what a bucket has: where as much would be read in any case, all is read once. */
+const DRAW_BYTES = 2 * 1024;
+/** Draws for each field after which most buckets must be empty, or somebody has removed what was counted. */
+const MOST_DRAWS = 64;
+/** Of a field in a reply, beside its own. */
+const REPLY_BYTES = 16;
+
+const below = (count: number): number => Math.floor(Math.random() * count);
+
+/** @param count so many, or all if there are fewer, each once. Negative: exactly so many, some perhaps several times */
+export function* randomFields(key: Uint8Array, of: 'hash' | 'set', count: number): Steps<readonly Field[]> {
+  const { found, fieldCount, valueBytes, of: held = 'hash' } = yield* asked({ type: 'inspect', key });
+  if (!found) return [];
+  if (fieldCount === undefined || held !== of) throw wrongType();
+  const wanted = Math.abs(count);
+  if (wanted * DRAW_BYTES < valueBytes && 2 * wanted < fieldCount) {
+    const drawn = new Map<string | number, Field>();
+    for (let draw = 0; drawn.size < wanted && draw < wanted * MOST_DRAWS; draw++) {
+      const { value } = yield* asked({ type: 'get', key, hash: { type: 'some', at: below(SCAN_END), of } });
+      const fields = fieldsIn(value ?? EMPTY_BYTES);
+      const field = fields[below(fields.length)];
+      if (field !== undefined) drawn.set(count < 0 ? draw : toLatin1(field.name), field);
+    }
+    if (drawn.size === wanted) return [...drawn.values()];
+  }
+  const { value } = yield* asked({ type: 'get', key, hash: { type: 'all', of } });
+  return yield* pickedAmong(yield* mapPaced(eachFieldIn(value ?? EMPTY_BYTES), (field) => field), count);
+}
+
+/** As `randomFields`, of all that there are, whose order it changes (Fisher and Yates). */
+export function* pickedAmong(fields: Field[], count: number): Paced<readonly Field[]> {
+  const picked: Field[] = [];
+  for (let bytes = 0; picked.length < Math.abs(count);) {
+    const index = below(fields.length);
+    const field = fields[index];
+    if (field === undefined) break;
+    if (picked.push(field) % ITEMS_A_PIECE === 0) yield;
+    if (count > 0) fields.copyWithin(index, -1).pop();
+    bytes += field.name.length + field.value.length + REPLY_BYTES;
+    if (bytes > LIMITS.maxRedisKeysReplyBytes) {
+      throw new CommandError(
+        `ERR the answer would have more than ${LIMITS.maxRedisKeysReplyBytes} bytes; ask for fewer`,
+      );
+    }
+  }
+  return picked;
+}

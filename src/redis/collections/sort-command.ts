@@ -1,0 +1,208 @@
+/**
+ * SORT: the elements of a list, a set or a sorted set in an order. By itself it may weigh them by keys anywhere, and get those; they are read one after the
+ * other then. In scripts and transactions these keys have to be declared as any others.
+ */
+import { EMPTY_BYTES } from '../../base/bytes.js';
+import { databaseOf, keyIn } from '../../store/databases.js';
+import { valuesIn } from '../../store/hashes/hash-answers.js';
+import { ALWAYS } from '../../store/requests.js';
+import {
+  arg,
+  type Command,
+  CommandError,
+  integer,
+  NO_KEYS,
+  ONE_KEY,
+  syntaxError,
+  word,
+  wrongType,
+} from '../command.js';
+import { ITEMS_A_PIECE, mapPaced, sortPaced } from '../pacing.js';
+import { asked, type Course } from '../plan.js';
+import type { Reply } from '../replies.js';
+import { courseCommand, runCourse } from './collection-command.js';
+import { oneByOne } from './one-by-one.js';
+import type { Steps } from './collection-draft.js';
+import { List } from './list-commands.js';
+import { readAll } from './set-commands.js';
+import { SortedSet } from './sorted-set.js';
+
+interface Options {
+  readonly by?: Buffer;
+  readonly gets: readonly Buffer[];
+  readonly isDescending: boolean;
+  readonly isAlpha: boolean;
+  readonly from: number;
+  readonly count: number;
+  readonly target?: Buffer;
+}
+
+const STAR = '*'.charCodeAt(0);
+const ARROW = '->';
+/** In place of a pattern: the element itself. */
+const ITSELF = '#';
+
+/** @param args behind the key */
+function optionsIn(args: readonly Buffer[]): Options {
+  let options: Options = { gets: [], isDescending: false, isAlpha: false, from: 0, count: Infinity };
+  for (let i = 0; i < args.length; i++) {
+    const option = word(args, i);
+    if (option === 'asc' || option === 'desc') options = { ...options, isDescending: option === 'desc' };
+    else if (option === 'alpha') options = { ...options, isAlpha: true };
+    else if (option === 'limit') {
+      const [from, count] = [integer(arg(args, ++i)), integer(arg(args, ++i))];
+      options = { ...options, from: Math.max(0, from), count: count < 0 ? Infinity : count };
+    } else if (option === 'by') options = { ...options, by: arg(args, ++i) };
+    else if (option === 'get') options = { ...options, gets: [...options.gets, arg(args, ++i)] };
+    else if (option === 'store') options = { ...options, target: arg(args, ++i) };
+    else throw syntaxError();
+  }
+  return options;
+}
+
+/** In the order that they have. A set has none, and is given that of its bytes, as scripts and STORE get it from Redis. */
+function* elementsOf(key: Uint8Array): Steps<readonly Uint8Array[]> {
+  const { found, of } = yield* asked({ type: 'inspect', key });
+  if (!found) return [];
+  if (of === 'set') return yield* sortPaced(yield* readAll(key), (a, b) => Buffer.compare(a, b));
+  if (of === 'list') {
+    const list = yield* List.open(key);
+    return yield* list.slice(0, list.length);
+  }
+  if (of !== 'zset') throw wrongType();
+  const set = yield* SortedSet.open(key);
+  return yield* mapPaced(yield* set.slice(0, set.count), ({ member }) => member);
+}
+
+/** What the key has whose name is the pattern with the element in place of its star; behind an arrow is a field of a hash. */
+function* lookedUp(source: Uint8Array, pattern: Buffer, element: Uint8Array): Steps<Uint8Array | null> {
+  if (pattern.toString('latin1') === ITSELF) return element;
+  const star = pattern.indexOf(STAR);
+  if (star < 0) return null;
+  const arrow = pattern.indexOf(ARROW, star);
+  const hasField = arrow >= 0 && arrow + ARROW.length < pattern.length;
+  const end = hasField ? arrow : pattern.length;
+  const name = Buffer.concat([pattern.subarray(0, star), element, pattern.subarray(star + 1, end)]);
+  if (name.length === 0) return null;
+  const key = keyIn(databaseOf(source), name);
+  const { found, fieldCount, of = 'hash' } = yield* asked({ type: 'inspect', key });
+  if (!found || hasField !== (fieldCount !== undefined) || (hasField && of !== 'hash')) return null;
+  if (!hasField) return (yield* asked({ type: 'get', key })).value;
+  const names = [pattern.subarray(arrow + ARROW.length)];
+  const { value } = yield* asked({ type: 'get', key, hash: { type: 'fields', names } });
+  return valuesIn(value, 1)[0] ?? null;
+}
+
+interface Weighed {
+  readonly element: Uint8Array;
+  readonly text: Uint8Array | null;
+  readonly number: number;
+}
+
+function* weigh(source: Uint8Array, element: Uint8Array, { by, isAlpha }: Options): Steps<Weighed> {
+  const text = by === undefined ? element : yield* lookedUp(source, by, element);
+  if (isAlpha) return { element, text, number: 0 };
+  const written = Buffer.from(text ?? '0').toString('latin1');
+  const number = /^\s*[+-]?(?:inf(?:inity)?|\d+\.?\d*(?:e[+-]?\d+)?|\.\d+(?:e[+-]?\d+)?)$|^$/i.test(written)
+    ? Number(written.replace(/inf(?:inity)?/i, 'Infinity'))
+    : NaN;
+  if (Number.isNaN(number)) throw new CommandError("ERR One or more scores can't be converted into double");
+  return { element, text, number };
+}
+
+function compare(a: Weighed, b: Weighed, isAlpha: boolean): number {
+  if (!isAlpha) return a.number === b.number ? Buffer.compare(a.element, b.element) : a.number < b.number ? -1 : 1;
+  if (a.text === null || b.text === null) return Number(a.text !== null) - Number(b.text !== null);
+  return Buffer.compare(a.text, b.text);
+}
+
+function* inOrder(source: Uint8Array, options: Options): Steps<readonly Uint8Array[]> {
+  const elements = yield* elementsOf(source);
+  const { by, isDescending, isAlpha } = options;
+  // Weights that do not differ: the order stays, or is turned round.
+  if (by !== undefined && !by.includes(STAR)) return isDescending ? [...elements].reverse() : elements;
+  const weighed: Weighed[] = [];
+  for (const element of elements) if (weighed.push(yield* weigh(source, element, options)) % ITEMS_A_PIECE === 0) yield;
+  const sorted = yield* sortPaced(weighed, (a, b) => (isDescending ? compare(b, a, isAlpha) : compare(a, b, isAlpha)));
+  return yield* mapPaced(sorted, ({ element }) => element);
+}
+
+function* sort(args: readonly Buffer[]): Course {
+  const source = arg(args, 0);
+  const options = optionsIn(args.slice(1));
+  const { from, count, gets, target } = options;
+  const some = (yield* inOrder(source, options)).slice(from, from + count);
+  const found: (Uint8Array | null)[] = [];
+  for (const element of some) {
+    if (gets.length === 0) found.push(element);
+    for (const pattern of gets) found.push(yield* lookedUp(source, pattern, element));
+  }
+  if (target === undefined) return found;
+  yield* asked({ type: 'delete', key: target, condition: ALWAYS });
+  if (found.length === 0) return 0;
+  const list = yield* List.open(target);
+  const values = found.map((value) => value ?? EMPTY_BYTES);
+  yield* list.push('right', values);
+  yield* list.save();
+  return values.length;
+}
+
+function readsOthers(args: readonly Buffer[]): boolean {
+  const { by, gets } = optionsIn(args.slice(1));
+  return [...(by ? [by] : []), ...gets].some((pattern) => pattern.includes(STAR));
+}
+
+/** Behind STORE, of which the last counts. */
+function placeOfTarget(args: readonly Buffer[]): Command['keys'] {
+  let place = 0;
+  for (let i = 1; i < args.length - 1; i++) {
+    const option = word(args, i);
+    if (option === 'store') place = i + 2;
+    if (['store', 'by', 'get'].includes(option)) i++;
+    else if (option === 'limit') i += 2;
+  }
+  return place === 0 ? NO_KEYS : [place, place, 1];
+}
+
+const USAGE = 'key [BY pattern] [LIMIT offset count] [GET pattern [GET pattern ...]] [ASC | DESC] [ALPHA]';
+
+function sorting(
+  row: Pick<Command, 'name' | 'flags' | 'since' | 'usage' | 'summary' | 'findKeys'>,
+  course = sort,
+): Command {
+  const command: Command = courseCommand('generic', {
+    ...row,
+    ...{ arity: -2, keys: ONE_KEY, course },
+    run: async (client, args): Promise<Reply> =>
+      readsOthers(args)
+        ? client.requests.alone((ask) => oneByOne(ask, course(args), client.protocol))
+        : runCourse(client, command, args),
+  });
+  return command;
+}
+
+function sortOnly(args: readonly Buffer[]): Course {
+  if (optionsIn(args.slice(1)).target !== undefined) throw syntaxError();
+  return sort(args);
+}
+
+export const SORT_COMMANDS: readonly Command[] = [
+  sorting({
+    ...{
+      name: 'sort',
+      flags: ['write', 'denyoom', 'movablekeys'],
+      since: '1.0.0',
+      usage: `${USAGE} [STORE destination]`,
+    },
+    summary:
+      'The elements of a list, a set or a sorted set in the order of their numbers, or of their texts. With patterns, others may change something in between',
+    findKeys: placeOfTarget,
+  }),
+  sorting(
+    {
+      ...{ name: 'sort_ro', flags: ['readonly'], since: '7.0.0', usage: USAGE },
+      summary: 'SORT without STORE',
+    },
+    sortOnly,
+  ),
+];

@@ -1,0 +1,212 @@
+/** Commands that make one sorted set of several. Sets take part as well: each of their members has the score 1. */
+import { fromLatin1, toLatin1 } from '../../base/bytes.js';
+import {
+  arg,
+  type Command,
+  CommandError,
+  type CommandFlag,
+  integer,
+  integerFrom,
+  keysBehind,
+  NO_KEYS,
+  ONE_KEY,
+  syntaxError,
+  word,
+  wrongType,
+} from '../command.js';
+import { parseDouble } from '../doubles.js';
+import { forEachPaced, mapPaced, type Paced, sortPaced } from '../pacing.js';
+import { asked, type Course } from '../plan.js';
+import { type CourseRow, courseCommand } from './collection-command.js';
+import type { Steps } from './collection-draft.js';
+import { readAll } from './set-commands.js';
+import { type ScoredMember, SortedSet } from './sorted-set.js';
+import { inOrder, membersReply, store } from './sorted-set-range-commands.js';
+
+const READ: readonly CommandFlag[] = ['readonly', 'movablekeys'];
+const WRITE: readonly CommandFlag[] = ['write', 'denyoom', 'movablekeys'];
+
+/** By members, in Latin-1. Infinity times 0 is NaN. */
+type Scores = ReadonlyMap<string, number>;
+type Aggregate = (one: number, other: number) => number;
+type Combine = (sources: readonly Scores[], aggregate: Aggregate) => Paced<Scores>;
+
+/** What infinity less infinity comes to, and infinity times 0. */
+const orZero = (score: number): number => (Number.isNaN(score) ? 0 : score);
+
+const AGGREGATES: ReadonlyMap<string, Aggregate> = new Map([
+  ['sum', (one, other) => orZero(one + other)],
+  ['min', (one, other) => (other < one ? other : one)],
+  ['max', (one, other) => (other > one ? other : one)],
+]);
+
+/** Sums of doubles depend on their order: Redis begins with the smallest. */
+const smallestFirst = (sources: readonly Scores[]): readonly Scores[] => [...sources].sort((a, b) => a.size - b.size);
+
+const union: Combine = function* (sources, aggregate) {
+  const all = new Map<string, number>();
+  for (const source of smallestFirst(sources)) {
+    yield* forEachPaced(source, ([member, score]) => {
+      const known = all.get(member);
+      all.set(member, known === undefined ? orZero(score) : aggregate(known, orZero(score)));
+    });
+  }
+  return all;
+};
+
+const intersection: Combine = function* (sources, aggregate) {
+  const [first = new Map<string, number>(), ...others] = smallestFirst(sources);
+  const common = new Map<string, number>();
+  yield* forEachPaced(first, ([member, score]) => {
+    const scores = others.flatMap((other) => other.get(member) ?? []);
+    if (scores.length < others.length) return;
+    const total = scores.reduce((one, other) => aggregate(one, other), orZero(score));
+    common.set(member, total);
+  });
+  return common;
+};
+
+const difference: Combine = function* ([first = new Map<string, number>(), ...others]) {
+  const left = new Map<string, number>();
+  yield* forEachPaced(first, ([member, score]) => others.some((other) => other.has(member)) || left.set(member, score));
+  return left;
+};
+
+function* membersOf(key: Buffer): Steps<ScoredMember[]> {
+  const { found, of } = yield* asked({ type: 'inspect', key });
+  if (!found) return [];
+  if (of === 'set') return yield* mapPaced(yield* readAll(key), (member) => ({ member, score: 1 }));
+  if (of !== 'zset') throw wrongType();
+  const set = yield* SortedSet.open(key);
+  return yield* set.slice(0, set.count);
+}
+
+interface Question {
+  readonly keys: readonly Buffer[];
+  readonly weights: readonly number[];
+  readonly aggregate: Aggregate;
+  readonly withScores: boolean;
+}
+
+/** What may follow the keys. */
+interface Form {
+  readonly name: string;
+  readonly combine: Combine;
+  readonly hasWeights: boolean;
+}
+
+/** @param args from the number of keys on */
+function questionIn(args: readonly Buffer[], { name, hasWeights }: Form, stores: boolean): Question {
+  const count = integer(arg(args, 0));
+  if (count < 1) throw new CommandError(`ERR at least 1 input key is needed for '${name}' command`);
+  if (count > args.length - 1) throw syntaxError();
+  let weights: readonly number[] = Array.from({ length: count }, () => 1);
+  let aggregate = AGGREGATES.get('sum');
+  let withScores = false;
+  for (let at = 1 + count; at < args.length; at++) {
+    const option = word(args, at);
+    if (hasWeights && option === 'weights' && args.length - at > count) {
+      weights = args.slice(at + 1, at + 1 + count).map(weightOf);
+      at += count;
+    } else if (hasWeights && option === 'aggregate') aggregate = AGGREGATES.get(word(args, ++at));
+    else if (!stores && option === 'withscores') withScores = true;
+    else throw syntaxError();
+  }
+  if (aggregate === undefined) throw syntaxError();
+  return { keys: args.slice(1, 1 + count), weights, aggregate, withScores };
+}
+
+function weightOf(bytes: Buffer): number {
+  const weight = parseDouble(bytes.toString('latin1'));
+  if (weight === undefined) throw new CommandError('ERR weight value is not a float');
+  return weight;
+}
+
+function* combined(
+  combine: Combine,
+  { keys, weights, aggregate }: Omit<Question, 'withScores'>,
+): Steps<ScoredMember[]> {
+  const sources: Scores[] = [];
+  for (const [i, key] of keys.entries()) {
+    const members = yield* membersOf(key);
+    const weight = weights[i] ?? 1;
+    const scores = new Map<string, number>();
+    yield* forEachPaced(members, ({ member, score }) => scores.set(toLatin1(member), weight * score));
+    sources.push(scores);
+  }
+  const scores = yield* combine(sources, aggregate);
+  return yield* sortPaced(
+    yield* mapPaced(scores, ([member, score]) => ({ member: fromLatin1(member), score })),
+    inOrder,
+  );
+}
+
+const telling = (form: Form) =>
+  function* (args: readonly Buffer[]): Course {
+    const question = questionIn(args, form, false);
+    return yield* membersReply(yield* combined(form.combine, question), question.withScores);
+  };
+
+const storing = (form: Form) =>
+  function* (args: readonly Buffer[]): Course {
+    const question = questionIn(args.slice(1), form, true);
+    return yield* store(arg(args, 0), yield* combined(form.combine, question));
+  };
+
+function* intersectionCount(args: readonly Buffer[]): Course {
+  const count = integer(arg(args, 0));
+  if (count < 1) throw new CommandError("ERR at least 1 input key is needed for 'zintercard' command");
+  if (count > args.length - 1) throw syntaxError();
+  const options = args.slice(1 + count);
+  if (options.length > 0 && (options.length !== 2 || word(options, 0) !== 'limit')) throw syntaxError();
+  const limit = options.length === 0 ? 0 : integerFrom(0, arg(options, 1), "LIMIT can't be negative");
+  const keys = args.slice(1, 1 + count);
+  const { length } = yield* combined(intersection, { keys, weights: [], aggregate: Math.max });
+  return limit === 0 ? length : Math.min(length, limit);
+}
+
+const OPTIONS = '[WEIGHTS weight [weight ...]] [AGGREGATE SUM | MIN | MAX]';
+const KEYS = 'numkeys key [key ...]';
+
+/** One that tells the members, and one that stores them. */
+function pairOf(form: Form, told: string, since: string): readonly CourseRow[] {
+  const options = form.hasWeights ? ` ${OPTIONS}` : '';
+  return [
+    {
+      ...{ name: form.name, arity: -3, flags: READ, keys: NO_KEYS, since: '6.2.0', findKeys: keysBehind(0) },
+      usage: `${KEYS}${options} [WITHSCORES]`,
+      summary: told,
+      course: telling(form),
+    },
+    {
+      ...{ name: `${form.name}store`, arity: -4, flags: WRITE, keys: ONE_KEY, since },
+      usage: `destination ${KEYS}${options}`,
+      summary: `Stores what ${form.name.toUpperCase()} gives, and tells how many that are`,
+      findKeys: keysBehind(1),
+      course: storing({ ...form, name: `${form.name}store` }),
+    },
+  ];
+}
+
+const ROWS: readonly CourseRow[] = [
+  ...pairOf(
+    { name: 'zunion', combine: union, hasWeights: true },
+    'What is in any of several sorted sets; scores are added up, or as asked for',
+    '2.0.0',
+  ),
+  ...pairOf({ name: 'zinter', combine: intersection, hasWeights: true }, 'What is in all of them', '2.0.0'),
+  ...pairOf(
+    { name: 'zdiff', combine: difference, hasWeights: false },
+    'What is in the first and in none of the others',
+    '6.2.0',
+  ),
+  {
+    ...{ name: 'zintercard', arity: -3, flags: READ, keys: NO_KEYS, since: '7.0.0' },
+    usage: `${KEYS} [LIMIT limit]`,
+    summary: 'How many members ZINTER would give',
+    findKeys: keysBehind(0),
+    course: intersectionCount,
+  },
+];
+
+export const SORTED_SET_COMBINING_COMMANDS: readonly Command[] = ROWS.map((row) => courseCommand('zset', row));

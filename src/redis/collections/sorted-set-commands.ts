@@ -1,0 +1,331 @@
+/** Commands for single members of sorted sets, and for those at their ends. */
+import { valuesIn } from '../../store/hashes/hash-answers.js';
+import { nameOf } from '../../store/databases.js';
+import { LIMITS } from '../../base/limits.js';
+import {
+  arg,
+  type Command,
+  CommandError,
+  type CommandFlag,
+  integerFrom,
+  keysBehind,
+  NO_KEYS,
+  positive,
+  randomCount,
+  syntaxError,
+  word,
+} from '../command.js';
+import { doubleText, parseDouble } from '../doubles.js';
+import { ask, type Course, type Plan } from '../plan.js';
+import { type CommandRow, toCommand } from '../planned-command.js';
+import type { Reply } from '../replies.js';
+import { textOf } from '../scripts/program.js';
+import { type CourseRow, courseCommand } from './collection-command.js';
+import type { Steps } from './collection-draft.js';
+import { countIn, ROOT_NAME } from '../../order/ordered.js';
+import { scanFields } from './scan-fields.js';
+import { fieldOf, memberIn, type ScoredMember, scoreIn, SortedSet } from './sorted-set.js';
+
+const READ: readonly CommandFlag[] = ['readonly', 'fast'];
+const WRITE: readonly CommandFlag[] = ['write', 'denyoom', 'fast'];
+
+export const scoreReply = (value: number | undefined): Reply =>
+  value === undefined ? null : { type: 'double', value };
+
+/** With their scores, as pairs where the client knows these. */
+export const scoredPair = ({ member, score }: ScoredMember): readonly [Reply, Reply] => [member, scoreReply(score)];
+
+export const scoredReply = (members: readonly ScoredMember[]): Reply => ({
+  type: 'pairs',
+  entries: members.map(scoredPair),
+});
+
+/** A course about one sorted set. What is wrong with the words is told before it is looked at. */
+export const onSortedSet = (workOf: (args: readonly Buffer[]) => (set: SortedSet) => Steps<Reply>) =>
+  function* (args: readonly Buffer[]): Course {
+    const work = workOf(args);
+    const set = yield* SortedSet.open(arg(args, 0));
+    const reply = yield* work(set);
+    yield* set.save();
+    return reply;
+  };
+
+function scoresOf(args: readonly Buffer[], tell: (scores: readonly Reply[]) => Reply): Plan {
+  const names = args.slice(1).map(fieldOf);
+  return ask({ type: 'get', key: arg(args, 0), hash: { type: 'fields', names, of: 'zset' } }, ({ value }) =>
+    tell(valuesIn(value, names.length).map((bytes) => scoreReply(bytes === null ? undefined : scoreIn(bytes)))),
+  );
+}
+
+const length = (args: readonly Buffer[]): Plan =>
+  ask({ type: 'get', key: arg(args, 0), hash: { type: 'fields', names: [ROOT_NAME], of: 'zset' } }, ({ value }) =>
+    countIn(valuesIn(value, 1)[0]),
+  );
+
+const ADD_OPTIONS = ['nx', 'xx', 'gt', 'lt', 'ch', 'incr'] as const;
+type AddOption = (typeof ADD_OPTIONS)[number];
+
+const addOption = (given: string): AddOption | undefined => ADD_OPTIONS.find((known) => known === given);
+
+function scoreArg(bytes: Buffer): number {
+  const score = parseDouble(textOf(bytes));
+  if (score === undefined) throw new CommandError('ERR value is not a valid float');
+  return score;
+}
+
+function add(args: readonly Buffer[]): (set: SortedSet) => Steps<Reply> {
+  const options = new Set<AddOption>();
+  let at = 1;
+  for (let option; (option = addOption(word(args, at))); at++) options.add(option);
+  const pairs = args.slice(at);
+  if (pairs.length % 2 !== 0) throw syntaxError();
+  if (options.has('nx') && options.has('xx')) {
+    throw new CommandError('ERR XX and NX options at the same time are not compatible');
+  }
+  if (['nx', 'gt', 'lt'].filter((option) => options.has(option as AddOption)).length > 1) {
+    throw new CommandError('ERR GT, LT, and/or NX options at the same time are not compatible');
+  }
+  if (options.has('incr') && pairs.length > 2) {
+    throw new CommandError('ERR INCR option supports a single increment-element pair');
+  }
+  const members: ScoredMember[] = [];
+  for (let i = 0; i < pairs.length; i += 2) members.push({ score: scoreArg(arg(pairs, i)), member: arg(pairs, i + 1) });
+  return (set) => addAll(set, members, options);
+}
+
+function* addAll(set: SortedSet, members: readonly ScoredMember[], options: ReadonlySet<AddOption>): Steps<Reply> {
+  if (members.length > 1) yield* set.scoresOf(members.map(({ member }) => member)); // all with one request
+  const increments = options.has('incr');
+  let [added, changed] = [0, 0];
+  for (const { member, score: given } of members) {
+    const [old] = yield* set.scoresOf([member]);
+    const score = increments ? (old ?? 0) + given : given;
+    if (Number.isNaN(score)) throw new CommandError('ERR resulting score is not a number (NaN)');
+    const isRefused =
+      old === undefined
+        ? options.has('xx')
+        : options.has('nx') || (options.has('gt') && score <= old) || (options.has('lt') && score >= old);
+    if (isRefused) {
+      if (increments) return null;
+      continue;
+    }
+    if (score !== old) yield* set.put({ member, score }, old);
+    if (old === undefined) added++;
+    else if (score !== old) changed++;
+    if (increments) return scoreReply(score);
+  }
+  return options.has('ch') ? added + changed : added;
+}
+
+function increment([, by, member]: readonly Buffer[]): (set: SortedSet) => Steps<Reply> {
+  const score = scoreArg(arg([by!], 0));
+  return (set) => addAll(set, [{ score, member: member! }], new Set(['incr']));
+}
+
+function remove(args: readonly Buffer[]): (set: SortedSet) => Steps<Reply> {
+  const members = args.slice(1);
+  return function* (set) {
+    yield* set.scoresOf(members);
+    let removed = 0;
+    for (const member of members) {
+      const [score] = yield* set.scoresOf([member]);
+      if (score === undefined) continue;
+      yield* set.removeOne({ member, score });
+      removed++;
+    }
+    return removed;
+  };
+}
+
+const rank = (isReversed: boolean) => (args: readonly Buffer[]) => {
+  const withScore = args.length > 2;
+  if (args.length > 3 || (withScore && word(args, 2) !== 'withscore')) throw syntaxError();
+  const member = arg(args, 1);
+  return function* (set: SortedSet): Steps<Reply> {
+    const [score] = yield* set.scoresOf([member]);
+    if (score === undefined) return withScore ? { type: 'no-array' } : null;
+    const place = yield* set.placeOf({ member, score });
+    const told = isReversed ? set.count - 1 - place : place;
+    return withScore ? [told, scoreReply(score)] : told;
+  };
+};
+
+export type ScoreEnd = 'min' | 'max';
+
+/** The nearest to the end first. */
+function* take(set: SortedSet, end: ScoreEnd, count: number): Steps<ScoredMember[]> {
+  if (end === 'min') return yield* set.remove(0, count);
+  return (yield* set.remove(Math.max(0, set.count - count), set.count)).reverse();
+}
+
+const pop = (end: ScoreEnd) => (args: readonly Buffer[]) => {
+  if (args.length > 2) throw syntaxError();
+  const count = args.length < 2 ? undefined : positive(arg(args, 1));
+  return function* (set: SortedSet): Steps<Reply> {
+    const taken = yield* take(set, end, count ?? 1);
+    return count === undefined ? taken.flatMap(({ member, score }) => [member, scoreReply(score)]) : scoredReply(taken);
+  };
+};
+
+/** From the first that has any; undefined: none has. */
+export function* popFirstScored(keys: readonly Uint8Array[], end: ScoreEnd, count: number): Steps<Popped | undefined> {
+  for (const key of keys) {
+    const set = yield* SortedSet.open(key);
+    if (set.count === 0) continue;
+    const taken = yield* take(set, end, count);
+    yield* set.save();
+    return { name: nameOf(key), taken };
+  }
+  return undefined;
+}
+
+interface Popped {
+  readonly name: Uint8Array;
+  readonly taken: readonly ScoredMember[];
+}
+
+/** `numkeys key [key ...] MIN|MAX [COUNT count]` */
+export function* popFromAnySortedSet(args: readonly Buffer[]): Course {
+  const places = integerFrom(1, arg(args, 0), 'numkeys should be greater than 0');
+  const options = args.slice(1 + places);
+  const end = word(options, 0);
+  if (end !== 'min' && end !== 'max') throw syntaxError();
+  if (options.length !== 1 && (options.length !== 3 || word(options, 1) !== 'count')) throw syntaxError();
+  const count = options.length === 1 ? 1 : integerFrom(1, arg(options, 2), 'count should be greater than 0');
+  const popped = yield* popFirstScored(args.slice(1, 1 + places), end, count);
+  if (popped === undefined) return { type: 'no-array' };
+  return [popped.name, popped.taken.map(({ member, score }) => [member, scoreReply(score)])];
+}
+
+function random(args: readonly Buffer[]): (set: SortedSet) => Steps<Reply> {
+  if (args.length === 1)
+    return function* (set) {
+      return (yield* membersAt(set, [anyPlace(set.count)]))[0]?.member ?? null;
+    };
+  const { count, withValues } = randomCount(args, 'withscores');
+  return function* (set) {
+    const found = count < 0 ? yield* withRepeats(set, -count) : yield* membersAt(set, places(set.count, count));
+    return withValues ? scoredReply(found) : found.map(({ member }) => member);
+  };
+}
+
+const anyPlace = (count: number): number => Math.floor(Math.random() * count);
+
+/** So many different ones, by Floyd's algorithm. */
+function places(of: number, count: number): Iterable<number> {
+  const chosen = new Set<number>();
+  for (let last = Math.max(0, of - count); last < of; last++) {
+    const place = anyPlace(last + 1);
+    chosen.add(chosen.has(place) ? last : place);
+  }
+  return chosen;
+}
+
+function* membersAt(set: SortedSet, chosen: Iterable<number>): Steps<ScoredMember[]> {
+  const members: ScoredMember[] = [];
+  for (const place of chosen) members.push(...(yield* set.slice(place, place + 1)));
+  return members;
+}
+
+/** Of a member in a reply, beside its own. */
+const REPLY_BYTES = 32;
+
+function* withRepeats(set: SortedSet, count: number): Steps<ScoredMember[]> {
+  const members: ScoredMember[] = [];
+  let bytes = 0;
+  while (members.length < count && set.count > 0) {
+    const [one] = yield* membersAt(set, [anyPlace(set.count)]);
+    if (one === undefined) break;
+    members.push(one);
+    bytes += one.member.length + REPLY_BYTES;
+    if (bytes > LIMITS.maxRedisKeysReplyBytes) {
+      throw new CommandError(`ERR the members have more than ${LIMITS.maxRedisKeysReplyBytes} bytes; ask for fewer`);
+    }
+  }
+  return members;
+}
+
+const ROWS: readonly CommandRow[] = [
+  {
+    ...{ name: 'zcard', arity: 2, flags: READ, since: '1.2.0', usage: 'key' },
+    summary: 'How many members a sorted set has',
+    plan: length,
+  },
+  {
+    ...{ name: 'zscore', arity: 3, flags: READ, since: '1.2.0', usage: 'key member' },
+    summary: 'The score of a member',
+    plan: (args) => scoresOf(args, ([score = null]) => score),
+  },
+  {
+    ...{ name: 'zmscore', arity: -3, flags: READ, since: '6.2.0', usage: 'key member [member ...]' },
+    summary: 'The scores of several',
+    plan: (args) => scoresOf(args, (scores) => scores),
+  },
+  {
+    ...{ name: 'zscan', arity: -3, flags: ['readonly'], since: '2.8.0' },
+    usage: 'key cursor [MATCH pattern] [COUNT count]',
+    summary:
+      'Some of the members with their scores, and where the next ones begin; one that is there all the time comes once',
+    plan: (args) =>
+      scanFields(args, 'zset', ({ name, value }) => {
+        const member = memberIn(name);
+        return member === undefined ? [] : [member, Buffer.from(doubleText(scoreIn(value)))];
+      }),
+  },
+];
+
+const COURSES: readonly CourseRow[] = [
+  {
+    ...{ name: 'zadd', arity: -4, flags: WRITE, since: '1.2.0' },
+    usage: 'key [NX | XX] [GT | LT] [CH] [INCR] score member [score member ...]',
+    summary: 'Gives scores to members, and tells how many are new',
+    course: onSortedSet(add),
+  },
+  {
+    ...{ name: 'zincrby', arity: 4, flags: WRITE, since: '1.2.0', usage: 'key increment member' },
+    summary: 'Adds to the score of a member',
+    course: onSortedSet(increment),
+  },
+  {
+    ...{ name: 'zrem', arity: -3, flags: ['write', 'fast'], since: '1.2.0', usage: 'key member [member ...]' },
+    summary: 'Removes members and tells how many there were; with the last one the key ends',
+    course: onSortedSet(remove),
+  },
+  {
+    ...{ name: 'zrank', arity: -3, flags: READ, since: '2.0.0', usage: 'key member [WITHSCORE]' },
+    summary: 'How many members come before one',
+    course: onSortedSet(rank(false)),
+  },
+  {
+    ...{ name: 'zrevrank', arity: -3, flags: READ, since: '2.0.0', usage: 'key member [WITHSCORE]' },
+    summary: 'How many come behind it',
+    course: onSortedSet(rank(true)),
+  },
+  {
+    ...{ name: 'zpopmin', arity: -2, flags: ['write', 'fast'], since: '5.0.0', usage: 'key [count]' },
+    summary: 'Takes out the members with the lowest scores',
+    course: onSortedSet(pop('min')),
+  },
+  {
+    ...{ name: 'zpopmax', arity: -2, flags: ['write', 'fast'], since: '5.0.0', usage: 'key [count]' },
+    summary: 'Takes out those with the highest',
+    course: onSortedSet(pop('max')),
+  },
+  {
+    ...{ name: 'zmpop', arity: -4, flags: ['write', 'movablekeys'], keys: NO_KEYS, since: '7.0.0' },
+    usage: 'numkeys key [key ...] MIN | MAX [COUNT count]',
+    summary: 'The same for the first of several sorted sets that has any',
+    findKeys: keysBehind(0),
+    course: popFromAnySortedSet,
+  },
+  {
+    ...{ name: 'zrandmember', arity: -2, flags: ['readonly'], since: '6.2.0', usage: 'key [count [WITHSCORES]]' },
+    summary: 'Members at random. A negative count may give one several times',
+    course: onSortedSet(random),
+  },
+];
+
+export const SORTED_SET_COMMANDS: readonly Command[] = [
+  ...ROWS.map((row) => toCommand('zset', row)),
+  ...COURSES.map((row) => courseCommand('zset', row)),
+];

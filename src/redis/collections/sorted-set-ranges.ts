@@ -1,0 +1,144 @@
+/** Which members of a sorted set a command is about: by their places, their scores, or, where these are equal, their bytes. */
+import { concatBytes, EMPTY_BYTES } from '../../base/bytes.js';
+import { arg, CommandError, integer, syntaxError, word } from '../command.js';
+import { parseDouble } from '../doubles.js';
+import type { Steps } from './collection-draft.js';
+import type { ScoredMember, SortedSet } from './sorted-set.js';
+
+/** From a place to another, which is excluded. Nothing is there if it is not behind the first. */
+export type Places = readonly [from: number, to: number];
+export type Range = (set: SortedSet) => Steps<Places>;
+export type RangeKind = 'rank' | 'score' | 'lex';
+
+const ZERO = Uint8Array.of(0);
+
+/** Both ends included; negative ones count from the end. @param isReversed the highest score is first */
+function byRank(first: Buffer, last: Buffer, isReversed: boolean): Range {
+  const [start, end] = [integer(first), integer(last)];
+  // eslint-disable-next-line require-yield -- the number of members is known
+  return function* ({ count }) {
+    const from = Math.max(0, start < 0 ? count + start : start);
+    const to = Math.min(count, (end < 0 ? count + end : end) + 1);
+    return isReversed ? [count - to, count - from] : [from, to];
+  };
+}
+
+interface Bound<Value> {
+  readonly value: Value;
+  readonly isExcluded: boolean;
+}
+
+function scoreBound(bytes: Buffer): Bound<number> {
+  const given = bytes.toString('latin1');
+  const isExcluded = given.startsWith('(');
+  const text = isExcluded ? given.slice(1) : given;
+  const value = text === '' ? 0 : parseDouble(text);
+  if (value === undefined) throw new CommandError('ERR min or max is not a float');
+  return { value, isExcluded };
+}
+
+function byScore(least: Buffer, most: Buffer): Range {
+  const [min, max] = [scoreBound(least), scoreBound(most)];
+  return function* (set) {
+    const from = yield* set.placeOfScore(min.value, min.isExcluded);
+    return [from, yield* set.placeOfScore(max.value, !max.isExcluded)];
+  };
+}
+
+/** Before or behind all members, or one of them. */
+function lexBound(bytes: Buffer): '-' | '+' | Bound<Buffer> {
+  const text = bytes.toString('latin1');
+  if (text === '-' || text === '+') return text;
+  if (!text.startsWith('(') && !text.startsWith('[')) {
+    throw new CommandError('ERR min or max not valid string range item');
+  }
+  return { value: bytes.subarray(1), isExcluded: text.startsWith('(') };
+}
+
+function byLex(least: Buffer, most: Buffer): Range {
+  const [min, max] = [lexBound(least), lexBound(most)];
+  return function* (set) {
+    const placeOf = function* (bound: typeof min, isLast: boolean): Steps<number> {
+      if (typeof bound === 'string') return bound === '-' ? 0 : set.count;
+      const isBehind = bound.isExcluded !== isLast;
+      return yield* placeOfMember(set, concatBytes([bound.value, isBehind ? ZERO : EMPTY_BYTES]));
+    };
+    return [yield* placeOf(min, false), yield* placeOf(max, true)];
+  };
+}
+
+/** How many come before a member by their bytes. Where scores differ, these have to be in the same order: else Redis finds something, too. */
+function* placeOfMember(set: SortedSet, member: Uint8Array): Steps<number> {
+  const [first] = yield* set.slice(0, 1);
+  const [last] = yield* set.slice(set.count - 1, set.count);
+  if (first === undefined || last === undefined) return 0;
+  if (first.score === last.score) return yield* set.placeOf({ score: first.score, member });
+  let [low, high] = [0, set.count];
+  while (low < high) {
+    const middle = (low + high) >>> 1;
+    const [found] = yield* set.slice(middle, middle + 1);
+    if (found !== undefined && Buffer.compare(found.member, member) < 0) low = middle + 1;
+    else high = middle;
+  }
+  return low;
+}
+
+/** @param isReversed places count from the highest score */
+export function rangeOf(kind: RangeKind, min: Buffer, max: Buffer, isReversed = false): Range {
+  if (kind === 'rank') return byRank(min, max, isReversed);
+  return kind === 'score' ? byScore(min, max) : byLex(min, max);
+}
+
+export const sizeOf = ([from, to]: Places): number => Math.max(0, to - from);
+
+export interface RangeQuery {
+  readonly withScores: boolean;
+  readonly find: (set: SortedSet) => Steps<ScoredMember[]>;
+}
+
+/** What the name of a command says already. */
+export interface RangeForm {
+  readonly kind?: RangeKind;
+  readonly isReversed?: boolean;
+  /** The result is stored. */
+  readonly stores?: boolean;
+}
+
+/** @param args where the range begins */
+export function rangeQuery(args: readonly Buffer[], form: RangeForm): RangeQuery {
+  let { kind, isReversed } = form;
+  let withScores = false;
+  let [offset, limit] = [0, -1];
+  for (let i = 2; i < args.length; i++) {
+    const option = word(args, i);
+    if (option === 'withscores' && form.stores !== true) withScores = true;
+    else if (option === 'limit' && i + 2 < args.length) {
+      [offset, limit] = [integer(arg(args, i + 1)), integer(arg(args, i + 2))];
+      i += 2;
+    } else if (option === 'rev' && isReversed === undefined) isReversed = true;
+    else if (option === 'bylex' && kind === undefined) kind = 'lex';
+    else if (option === 'byscore' && kind === undefined) kind = 'score';
+    else throw syntaxError();
+  }
+  kind ??= 'rank';
+  if (limit !== -1 && kind === 'rank') {
+    throw syntaxError('LIMIT is only supported in combination with either BYSCORE or BYLEX');
+  }
+  if (withScores && kind === 'lex') {
+    throw syntaxError('WITHSCORES not supported in combination with BYLEX');
+  }
+  const [first, last] = [arg(args, 0), arg(args, 1)];
+  const isTurned = isReversed === true && kind !== 'rank';
+  const range = isTurned ? rangeOf(kind, last, first) : rangeOf(kind, first, last, isReversed);
+  return {
+    withScores,
+    *find(set) {
+      const places = yield* range(set);
+      const size = sizeOf(places);
+      const skipped = offset < 0 ? size : Math.min(offset, size);
+      const taken = limit < 0 ? size - skipped : Math.min(limit, size - skipped);
+      if (isReversed !== true) return yield* set.slice(places[0] + skipped, places[0] + skipped + taken);
+      return (yield* set.slice(places[1] - skipped - taken, places[1] - skipped)).reverse();
+    },
+  };
+}

@@ -1,0 +1,147 @@
+/**
+ * A sorted set: its members in the order of their scores, and of their bytes where these are equal, and beside it a field with the score of each.
+ *
+ *   element := score(8 bytes) member          of the order (order/ordered.ts)
+ *   'm' member := score(8 bytes)              fields
+ *
+ * The bytes of scores compare as the numbers do: a double without its sign does, as an integer.
+ */
+import { concatBytes, fromLatin1, toLatin1 } from '../../base/bytes.js';
+import { type CollectionDraft, openCollection, type Order, type Steps } from './collection-draft.js';
+import { Ordered } from '../../order/ordered.js';
+import { announce, ITEMS_A_PIECE, mapPaced } from '../pacing.js';
+
+export interface ScoredMember {
+  readonly member: Uint8Array;
+  readonly score: number;
+}
+
+const SCORE_BYTES = 8;
+const MEMBER = 'm';
+const BYTES = new Uint8Array(SCORE_BYTES);
+const BITS = new DataView(BYTES.buffer);
+
+/** There is one zero. */
+export function scoreBytes(score: number): Uint8Array<ArrayBuffer> {
+  BITS.setFloat64(0, score === 0 ? 0 : score);
+  turnOver(BITS.getInt32(0) < 0);
+  return BYTES.slice();
+}
+
+/** @param bytes which begin with a score */
+export function scoreIn(bytes: Uint8Array): number {
+  for (let i = 0; i < SCORE_BYTES; i++) BYTES[i] = bytes[i] ?? 0;
+  turnOver(BITS.getInt32(0) >= 0);
+  return BITS.getFloat64(0);
+}
+
+/** Of a negative number all bits, else the first. */
+function turnOver(isNegative: boolean): void {
+  BITS.setInt32(0, BITS.getInt32(0) ^ (isNegative ? -1 : 1 << 31));
+  if (isNegative) BITS.setInt32(4, ~BITS.getInt32(4));
+}
+
+const elementOf = ({ member, score }: ScoredMember): Uint8Array => concatBytes([scoreBytes(score), member]);
+const scoredIn = (element: Uint8Array): ScoredMember => ({
+  member: element.subarray(SCORE_BYTES),
+  score: scoreIn(element),
+});
+
+/** The field that has the score of a member. */
+export const fieldOf = (member: Uint8Array): Uint8Array => fromLatin1(MEMBER + toLatin1(member));
+
+/** The member whose score a field has. A view. Undefined: it is a field of the order. */
+export function memberIn(field: Uint8Array): Uint8Array | undefined {
+  return field[0] === MEMBER.charCodeAt(0) ? field.subarray(1) : undefined;
+}
+
+export class SortedSet {
+  readonly key: Uint8Array;
+  /** For `openCollection` alone. */
+  readonly draft: CollectionDraft;
+  readonly order: Order;
+
+  private constructor(draft: CollectionDraft, order: Order) {
+    this.key = draft.key;
+    this.draft = draft;
+    this.order = order;
+  }
+
+  static open(key: Uint8Array): Steps<SortedSet> {
+    return openCollection(key, 'zset', SortedSet.read);
+  }
+
+  private static *read(this: void, draft: CollectionDraft): Steps<SortedSet> {
+    return new SortedSet(draft, yield* Ordered.open(draft, { isSorted: true }));
+  }
+
+  get count(): number {
+    return this.order.count;
+  }
+
+  /** In the order of the members; undefined for those that are not there. */
+  *scoresOf(members: readonly Uint8Array[]): Steps<(number | undefined)[]> {
+    const names = members.map((member) => MEMBER + toLatin1(member));
+    yield* this.draft.read(names);
+    const scores: (number | undefined)[] = [];
+    for (const name of names) {
+      const bytes = yield* this.draft.get(name);
+      scores.push(bytes && scoreIn(bytes));
+    }
+    return scores;
+  }
+
+  /** @param old what it has now */
+  *put({ member, score }: ScoredMember, old: number | undefined): Steps<void> {
+    if (old !== undefined) yield* this.removeOne({ member, score: old });
+    const element = elementOf({ member, score });
+    yield* this.order.insert(yield* this.order.placeOf(element), element);
+    this.draft.set(MEMBER + toLatin1(member), scoreBytes(score));
+  }
+
+  /** Of a set that is made anew. @param members in their order */
+  *fill(members: readonly ScoredMember[]): Steps<void> {
+    for (const scored of members) {
+      yield* this.order.insert(this.count, elementOf(scored));
+      this.draft.set(MEMBER + toLatin1(scored.member), scoreBytes(scored.score));
+      if (this.count % ITEMS_A_PIECE === 0) yield;
+    }
+  }
+
+  *removeOne(scored: ScoredMember): Steps<void> {
+    const place = yield* this.placeOf(scored);
+    yield* this.remove(place, place + 1);
+  }
+
+  /** Returns those that were at the places from `from` to `to`, which is excluded. */
+  *remove(from: number, to: number): Steps<ScoredMember[]> {
+    const removed = (yield* this.order.remove(from, to)).map(scoredIn);
+    for (const { member } of removed) this.draft.delete(MEMBER + toLatin1(member));
+    return removed;
+  }
+
+  *slice(from: number, to: number): Steps<ScoredMember[]> {
+    yield* announce(Math.min(to, this.count) - from);
+    return yield* mapPaced(yield* this.order.slice(from, to), scoredIn);
+  }
+
+  placeOf(scored: ScoredMember): Steps<number> {
+    return this.order.placeOf(elementOf(scored));
+  }
+
+  /** How many have a lower score, or, with `andThis`, that score as well. */
+  placeOfScore(score: number, andThis: boolean): Steps<number> {
+    const bytes = scoreBytes(score);
+    // All that have it are before the next number.
+    for (let at = SCORE_BYTES - 1, carries = andThis; carries; at--) {
+      bytes[at] = (bytes[at] ?? 0) + 1;
+      carries = bytes[at] === 0;
+    }
+    return this.order.placeOf(bytes);
+  }
+
+  *save(): Steps<void> {
+    this.order.save();
+    yield* this.draft.save();
+  }
+}

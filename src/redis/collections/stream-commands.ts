@@ -1,0 +1,258 @@
+/** Commands for the entries of streams. */
+import { valuesIn } from '../../store/hashes/hash-answers.js';
+import { arg, type Command, CommandError, type CommandFlag, integer, syntaxError, word } from '../command.js';
+import { announce, mapPaced } from '../pacing.js';
+import { ask, type Course, type Plan } from '../plan.js';
+import { type CommandRow, toCommand } from '../planned-command.js';
+import { OK, type Reply } from '../replies.js';
+import { type CourseRow, courseCommand } from './collection-command.js';
+import type { Steps } from './collection-draft.js';
+import { countIn, ROOT_NAME } from '../../order/ordered.js';
+import { A_STEP, removingCommand } from './removal-in-steps.js';
+import { type Entry, Stream } from './stream.js';
+import { idOf, idText, invalidId, MAX_HALF, MAX_ID, msOf, readId, readRange } from './stream-id.js';
+
+const READ: readonly CommandFlag[] = ['readonly'];
+const WRITE: readonly CommandFlag[] = ['write', 'denyoom', 'fast'];
+
+/** Entries that are trimmed at a time with `~`, as in Redis. */
+const USUAL_LIMIT = 10_000;
+/** And at least, so that the first page is not written with every new entry. */
+const TRIMMED_TOGETHER = 100;
+
+export const entryReply = ({ id, content }: Entry): Reply => [idText(id), content];
+
+interface Trim {
+  /** How many may stay, or from which name on. */
+  readonly most?: number | undefined;
+  readonly from?: bigint | undefined;
+  /** So many are removed at most. */
+  readonly limit: number;
+  /** `~`: a few more may stay. */
+  readonly isAbout?: boolean;
+}
+
+interface AddOptions {
+  readonly trim: Trim | undefined;
+  readonly onlyIfThere: boolean;
+  /** Where the name of the entry is; behind the last word if there is none. */
+  readonly end: number;
+}
+
+/** What stands between the key and the name of a new entry, or the end. */
+function optionsIn(args: readonly Buffer[], isAdding: boolean): AddOptions {
+  let trim: Trim | undefined;
+  let limit: number | undefined;
+  let [isAbout, onlyIfThere] = [false, false];
+  let i = 1;
+  for (; i < args.length; i++) {
+    const option = word(args, i);
+    if (i + 1 < args.length && (option === 'maxlen' || option === 'minid')) {
+      if (trim !== undefined) {
+        throw syntaxError('MAXLEN and MINID options at the same time are not compatible');
+      }
+      const sign = word(args, i + 1);
+      isAbout = sign === '~';
+      if (i + 2 < args.length && (isAbout || sign === '=')) i++;
+      const threshold = arg(args, ++i);
+      if (option === 'minid') trim = { from: readId(threshold), limit: Infinity };
+      else {
+        const most = integer(threshold);
+        if (most < 0) throw new CommandError('ERR The MAXLEN argument must be >= 0.');
+        trim = { most, limit: Infinity };
+      }
+    } else if (i + 1 < args.length && option === 'limit') {
+      limit = integer(arg(args, ++i));
+      if (limit < 0) throw new CommandError('ERR The LIMIT argument must be >= 0.');
+    } else if (isAdding && option === 'nomkstream') onlyIfThere = true;
+    else if (isAdding) {
+      if (!/^\*$|^\d+(?:-(?:\d+|\*))?$/.test(option)) throw invalidId();
+      break;
+    } else throw syntaxError();
+  }
+  if (limit !== undefined && trim === undefined) {
+    throw syntaxError('LIMIT cannot be used without specifying a trimming strategy');
+  }
+  if (limit !== undefined && !isAbout) throw syntaxError('LIMIT cannot be used without the special ~ option');
+  return {
+    trim: trim && {
+      most: trim.most,
+      from: trim.from,
+      isAbout,
+      limit: (limit ?? (isAbout ? USUAL_LIMIT : 0)) || Infinity,
+    },
+    onlyIfThere,
+    end: i,
+  };
+}
+
+function* trimBy(stream: Stream, { most, from, limit, isAbout }: Trim): Steps<number> {
+  const excess = from === undefined ? stream.length - (most ?? 0) : yield* stream.placeOf(from);
+  const wanted = Math.min(excess, limit);
+  const count = isAbout === true && wanted < stream.length ? wanted - (wanted % TRIMMED_TOGETHER) : wanted;
+  if (count <= 0) return 0;
+  yield* announce(count);
+  return yield* stream.removeFirst(count);
+}
+
+/** @param text `*`, `5-*` or a whole one */
+function nextId(text: Buffer, { lastId }: Stream): bigint {
+  const written = text.toString('latin1');
+  if (lastId === MAX_ID) {
+    throw new CommandError('ERR The stream has exhausted the last possible ID, unable to add more items');
+  }
+  if (written === '*') {
+    const now = idOf(BigInt(Date.now()), 0n);
+    return now > lastId ? now : lastId + 1n;
+  }
+  if (!written.endsWith('-*')) return readId(text);
+  const ms = msOf(readId(Buffer.from(written.slice(0, -2))));
+  if (ms !== msOf(lastId)) return idOf(ms, ms === 0n ? 1n : 0n);
+  return (lastId & MAX_HALF) === MAX_HALF ? lastId : lastId + 1n;
+}
+
+function* add(args: readonly Buffer[]): Course {
+  const { trim, onlyIfThere, end } = optionsIn(args, true);
+  const content = args.slice(end + 1);
+  if (content.length < 2 || content.length % 2 !== 0) {
+    throw new CommandError("ERR wrong number of arguments for 'xadd' command");
+  }
+  const name = arg(args, end);
+  const stream = yield* Stream.open(arg(args, 0));
+  if (onlyIfThere && !stream.isThere) return null;
+  const id = nextId(name, stream);
+  if (id === 0n) throw new CommandError('ERR The ID specified in XADD must be greater than 0-0');
+  if (id <= stream.lastId) {
+    throw new CommandError('ERR The ID specified in XADD is equal or smaller than the target stream top item');
+  }
+  yield* stream.add({ id, content });
+  if (trim !== undefined) yield* trimBy(stream, trim);
+  yield* stream.save();
+  return idText(id);
+}
+
+function* trim(args: readonly Buffer[]): Course {
+  const options = optionsIn(args, false).trim;
+  if (options === undefined) throw syntaxError('XTRIM must be called with an explicit trimming strategy');
+  const stream = yield* Stream.open(arg(args, 0));
+  if (!stream.isThere) return 0;
+  const removed = yield* trimBy(stream, options);
+  if (removed > 0) yield* stream.save();
+  return removed;
+}
+
+function* remove(args: readonly Buffer[]): Course {
+  const ids = args.slice(1).map((id) => readId(id));
+  const stream = yield* Stream.open(arg(args, 0));
+  if (!stream.isThere) return 0;
+  let removed = 0;
+  for (const id of ids) if (yield* stream.remove(id)) removed++;
+  yield* stream.save();
+  return removed;
+}
+
+const ranging = (isReversed: boolean) =>
+  function* (args: readonly Buffer[]): Course {
+    const [start, end] = isReversed ? [arg(args, 2), arg(args, 1)] : [arg(args, 1), arg(args, 2)];
+    const [from, to] = readRange(start, end);
+    if (args.length !== 3 && (args.length !== 5 || word(args, 3) !== 'count')) throw syntaxError();
+    const count = args.length === 3 ? Infinity : integer(arg(args, 4));
+    const stream = yield* Stream.open(arg(args, 0));
+    if (!stream.isThere) return [];
+    if (count <= 0) return { type: 'no-array' };
+    return yield* mapPaced(yield* stream.range(from, to, count, isReversed), entryReply);
+  };
+
+function* setLastId(args: readonly Buffer[]): Course {
+  const lastId = readId(arg(args, 1));
+  let [added, deletedId]: [number | undefined, bigint | undefined] = [undefined, undefined];
+  for (let i = 2; i < args.length; i += 2) {
+    const option = word(args, i);
+    if (option === 'entriesadded') {
+      added = integer(arg(args, i + 1));
+      if (added < 0) throw new CommandError('ERR entries_added must be positive');
+    } else if (option === 'maxdeletedid') {
+      deletedId = readId(arg(args, i + 1));
+      if (deletedId > lastId) {
+        throw new CommandError('ERR The ID specified in XSETID is smaller than the provided max_deleted_entry_id');
+      }
+    } else throw syntaxError();
+  }
+  const stream = yield* Stream.open(arg(args, 0));
+  if (!stream.isThere) throw new CommandError('ERR no such key');
+  const [last] = yield* stream.range(0n, MAX_ID, 1, true);
+  if (last !== undefined && lastId < last.id) {
+    throw new CommandError('ERR The ID specified in XSETID is smaller than the target stream top item');
+  }
+  if (added !== undefined && added < stream.length) {
+    throw new CommandError('ERR The entries_added specified in XSETID is smaller than the target stream length');
+  }
+  stream.lastId = lastId;
+  stream.added = added ?? stream.added;
+  stream.deletedId = deletedId || stream.deletedId;
+  yield* stream.save();
+  return OK;
+}
+
+const length = (args: readonly Buffer[]): Plan =>
+  ask({ type: 'get', key: arg(args, 0), hash: { type: 'fields', names: [ROOT_NAME], of: 'stream' } }, ({ value }) =>
+    countIn(valuesIn(value, 1)[0]),
+  );
+
+const ROWS: readonly CommandRow[] = [
+  {
+    ...{ name: 'xlen', arity: 2, flags: ['readonly', 'fast'], since: '5.0.0', usage: 'key' },
+    summary: 'How many entries a stream has',
+    plan: length,
+  },
+];
+
+const COURSES: readonly CourseRow[] = [
+  {
+    ...{ name: 'xadd', arity: -5, flags: WRITE, since: '5.0.0' },
+    usage: 'key [NOMKSTREAM] [<MAXLEN | MINID> [= | ~] threshold [LIMIT count]] <* | id> field value [field value ...]',
+    summary: 'Adds an entry to a stream and tells its name',
+    course: add,
+  },
+  {
+    ...{ name: 'xdel', arity: -3, flags: ['write', 'fast'], since: '5.0.0', usage: 'key id [id ...]' },
+    summary: 'Removes entries by their names',
+    course: remove,
+  },
+  {
+    ...{ name: 'xrange', arity: -4, flags: READ, since: '5.0.0', usage: 'key start end [COUNT count]' },
+    summary: 'Entries from one name to another',
+    course: ranging(false),
+  },
+  {
+    ...{ name: 'xrevrange', arity: -4, flags: READ, since: '5.0.0', usage: 'key end start [COUNT count]' },
+    summary: 'The same, the last one first',
+    course: ranging(true),
+  },
+  {
+    ...{ name: 'xsetid', arity: -3, flags: WRITE, since: '5.0.0' },
+    usage: 'key last-id [ENTRIESADDED entries-added] [MAXDELETEDID max-deleted-id]',
+    summary: 'Sets the name behind which new ones come',
+    course: setLastId,
+  },
+];
+
+export const STREAM_COMMANDS: readonly Command[] = [
+  ...ROWS.map((row) => toCommand('stream', row)),
+  ...COURSES.map((row) => courseCommand('stream', row)),
+  removingCommand(
+    'stream',
+    {
+      ...{ name: 'xtrim', arity: -4, flags: ['write'], since: '5.0.0' },
+      usage: 'key <MAXLEN | MINID> [= | ~] threshold [LIMIT count]',
+      summary: 'Removes the oldest entries',
+      course: trim,
+    },
+    {
+      step: `local count = redis.call('XTRIM', KEYS[1], ARGV[1], '~', ARGV[#ARGV], 'LIMIT', ${A_STEP})
+        return count < ${A_STEP} and count + redis.call('XTRIM', KEYS[1], unpack(ARGV)) or count`,
+      // Without a LIMIT of its own.
+      isRepeatable: (args) => args.length <= 4,
+    },
+  ),
+];

@@ -1,0 +1,321 @@
+/** Commands for groups of consumers, but for what they read (stream-read.ts). */
+import { nameOf } from '../../store/databases.js';
+import {
+  arg,
+  type Command,
+  CommandError,
+  type CommandFlag,
+  integer,
+  integerFrom,
+  syntaxError,
+  word,
+} from '../command.js';
+import type { Course } from '../plan.js';
+import { OK, type Reply } from '../replies.js';
+import { type CourseRow, courseCommand } from './collection-command.js';
+import type { Steps } from './collection-draft.js';
+import { type Entry, Stream } from './stream.js';
+import { entryReply } from './stream-commands.js';
+import type { Consumer, Group, Pending } from './stream-group.js';
+import { idText, MAX_ID, readId, readRange } from './stream-id.js';
+import { entriesUpTo } from './stream-read.js';
+
+const WRITE: readonly CommandFlag[] = ['write', 'fast'];
+const NO_ARRAY: Reply = { type: 'no-array' };
+/** XAUTOCLAIM looks at so many times the entries that it is asked for. */
+const LOOKED_AT = 10;
+/** Beyond it Redis takes a count for a wrong one. */
+const MOST_CLAIMED = 2 ** 55;
+
+interface Opened {
+  readonly stream: Stream;
+  readonly group: Group;
+}
+
+/** @throws CommandError NOGROUP */
+function* openGroup(key: Buffer, name: Buffer): Steps<Opened> {
+  const stream = yield* Stream.open(key);
+  const group = yield* stream.group(name);
+  if (group !== undefined) return { stream, group };
+  const shown = Buffer.from(nameOf(key)).toString();
+  throw new CommandError(`NOGROUP No such key '${shown}' or consumer group '${name.toString()}'`);
+}
+
+function* acknowledge(args: readonly Buffer[]): Course {
+  const stream = yield* Stream.open(arg(args, 0));
+  const group = yield* stream.group(arg(args, 1));
+  if (group === undefined) return 0;
+  const ids = args.slice(2).map((id) => readId(id));
+  let settled = 0;
+  for (const id of ids) if (yield* group.settle(id)) settled++;
+  if (settled > 0) group.save();
+  if (settled > 0) yield* stream.save();
+  return settled;
+}
+
+function* pending(args: readonly Buffer[]): Course {
+  const options = args.slice(2);
+  let leastIdleMs = 0;
+  if (options.length > 0 && word(options, 0) === 'idle') {
+    leastIdleMs = integer(arg(options, 1));
+    options.splice(0, 2);
+    if (options.length === 0) throw syntaxError();
+  }
+  if (options.length > 0 && (options.length < 3 || options.length > 4)) throw syntaxError();
+  const range = options.length > 0 ? readRange(arg(options, 0), arg(options, 1)) : undefined;
+  const count = range === undefined ? 0 : Math.max(0, integer(arg(options, 2)));
+  const { group } = yield* openGroup(arg(args, 0), arg(args, 1));
+  if (range === undefined) return yield* pendingInShort(group);
+  const consumer = options.length > 3 ? group.find(arg(options, 3)) : undefined;
+  if (options.length > 3 && consumer === undefined) return [];
+  const nowMs = Date.now();
+  const found = yield* group.pendingFrom(...range, count, (one) => {
+    return (consumer === undefined || one.consumer === consumer) && nowMs - one.deliveredMs >= leastIdleMs;
+  });
+  return found.map(({ id, consumer: { name }, deliveredMs, deliveries }) => {
+    return [idText(id), name, Math.max(0, nowMs - deliveredMs), deliveries];
+  });
+}
+
+function* pendingInShort(group: Group): Steps<Reply> {
+  const total = group.pendingCount;
+  if (total === 0) return [0, null, null, NO_ARRAY];
+  const [first, last] = yield* group.ends();
+  const busy = group.consumers.filter((consumer) => consumer.pending > 0).sort(byName);
+  return [total, idText(first), idText(last), busy.map(({ name, pending: count }) => [name, String(count)])];
+}
+
+export const byName = (a: Consumer, b: Consumer): number => Buffer.compare(a.name, b.name);
+
+interface ClaimOptions {
+  readonly ids: readonly bigint[];
+  readonly deliveredMs: number;
+  readonly deliveries: number | undefined;
+  readonly isForced: boolean;
+  readonly isShort: boolean;
+  readonly lastId: bigint;
+}
+
+/** @param args behind the least time */
+function claimOptionsIn(args: readonly Buffer[], nowMs: number): ClaimOptions {
+  const isOption = (text: Buffer): boolean => !/^\d/.test(text.toString('latin1'));
+  const first = args.findIndex(isOption);
+  const ids = args.slice(0, first < 0 ? undefined : first).map((id) => readId(id));
+  let options: ClaimOptions = {
+    ...{ ids, deliveredMs: nowMs, deliveries: undefined, isForced: false, isShort: false, lastId: 0n },
+  };
+  for (let i = first < 0 ? args.length : first; i < args.length; i++) {
+    const option = word(args, i);
+    if (option === 'force') options = { ...options, isForced: true };
+    else if (option === 'justid') options = { ...options, isShort: true };
+    else if (option === 'idle') options = { ...options, deliveredMs: nowMs - integer(arg(args, ++i)) };
+    else if (option === 'time') options = { ...options, deliveredMs: integer(arg(args, ++i)) };
+    else if (option === 'retrycount') options = { ...options, deliveries: integer(arg(args, ++i)) };
+    else if (option === 'lastid') options = { ...options, lastId: readId(arg(args, ++i)) };
+    else throw new CommandError(`ERR Unrecognized XCLAIM option '${arg(args, i).toString()}'`);
+  }
+  // A time that is to come, or none, is now.
+  const deliveredMs = options.deliveredMs > nowMs || options.deliveredMs < 0 ? nowMs : options.deliveredMs;
+  return { ...options, deliveredMs };
+}
+
+function* claim(args: readonly Buffer[]): Course {
+  const leastIdleMs = Math.max(
+    0,
+    integerFrom(-Number.MAX_SAFE_INTEGER, arg(args, 3), 'Invalid min-idle-time argument for XCLAIM'),
+  );
+  const nowMs = Date.now();
+  const options = claimOptionsIn(args.slice(4), nowMs);
+  const { stream, group } = yield* openGroup(arg(args, 0), arg(args, 1));
+  const consumer = group.consumer(arg(args, 2), nowMs);
+  consumer.seenMs = nowMs;
+  if (options.lastId > group.lastId) group.lastId = options.lastId;
+  const claimed: Entry[] = [];
+  for (const id of options.ids) {
+    const old = yield* group.pendingOf(id);
+    const [entry] = yield* stream.find([id]);
+    if (entry === undefined) {
+      yield* group.settle(id);
+      continue;
+    }
+    if (old === undefined ? !options.isForced : nowMs - old.deliveredMs < leastIdleMs) continue;
+    const { deliveredMs, isShort } = options;
+    const deliveries = options.deliveries ?? (old?.deliveries ?? 1) + (isShort ? 0 : 1);
+    yield* group.deliver({ id, consumer, deliveredMs, deliveries });
+    claimed.push(entry);
+  }
+  if (claimed.length > 0) consumer.activeMs = nowMs;
+  group.save();
+  yield* stream.save();
+  return claimed.map((entry) => (options.isShort ? idText(entry.id) : entryReply(entry)));
+}
+
+function* claimOld(args: readonly Buffer[]): Course {
+  const leastIdleMs = Math.max(
+    0,
+    integerFrom(-Number.MAX_SAFE_INTEGER, arg(args, 3), 'Invalid min-idle-time argument for XAUTOCLAIM'),
+  );
+  const [from] = readRange(arg(args, 4), Buffer.from('+'));
+  let [count, isShort] = [100, false];
+  for (let i = 5; i < args.length; i++) {
+    const option = word(args, i);
+    if (option === 'count') {
+      count = integerFrom(1, arg(args, ++i), 'COUNT must be > 0');
+      if (count > MOST_CLAIMED) throw new CommandError('ERR COUNT must be > 0');
+    } else if (option === 'justid') isShort = true;
+    else throw syntaxError();
+  }
+  const { stream, group } = yield* openGroup(arg(args, 0), arg(args, 1));
+  const nowMs = Date.now();
+  const consumer = group.consumer(arg(args, 2), nowMs);
+  consumer.seenMs = nowMs;
+  const looked = yield* group.pendingFrom(from, MAX_ID, LOOKED_AT * count + 1);
+  const claimed: Entry[] = [];
+  const deleted: bigint[] = [];
+  let next: Pending | undefined;
+  for (const [i, old] of looked.entries()) {
+    if (i === LOOKED_AT * count || claimed.length + deleted.length === count) {
+      next = old;
+      break;
+    }
+    const [entry] = yield* stream.find([old.id]);
+    if (entry === undefined) {
+      yield* group.settle(old.id);
+      deleted.push(old.id);
+    } else if (nowMs - old.deliveredMs >= leastIdleMs) {
+      const deliveries = old.deliveries + (isShort ? 0 : 1);
+      yield* group.deliver({ id: old.id, consumer, deliveredMs: nowMs, deliveries });
+      claimed.push(entry);
+    }
+  }
+  if (claimed.length > 0) consumer.activeMs = nowMs;
+  group.save();
+  yield* stream.save();
+  const entries = claimed.map((entry) => (isShort ? idText(entry.id) : entryReply(entry)));
+  return [idText(next?.id ?? 0n), entries, deleted.map(idText)];
+}
+
+function idOrLast(text: Buffer, { lastId }: Stream): bigint {
+  return text.toString('latin1') === '$' ? lastId : readId(text);
+}
+
+function* manage(args: readonly Buffer[]): Course {
+  const subcommand = word(args, 0);
+  const wanted = ARITY.get(subcommand);
+  if (wanted === undefined) {
+    throw new CommandError(`ERR unknown subcommand '${arg(args, 0).toString()}'. Try XGROUP HELP.`);
+  }
+  if (args.length < wanted || (args.length > wanted && subcommand !== 'create' && subcommand !== 'setid')) {
+    throw new CommandError(`ERR wrong number of arguments for 'xgroup|${subcommand}' command`);
+  }
+  let [makesStream, entriesRead]: [boolean, number | undefined] = [false, undefined];
+  for (let i = wanted; i < args.length; i++) {
+    const option = word(args, i);
+    if (option === 'mkstream' && subcommand === 'create') makesStream = true;
+    else if (option === 'entriesread' && i + 1 < args.length) {
+      const read = integerFrom(-1, arg(args, ++i), 'value for ENTRIESREAD must be positive or -1');
+      entriesRead = read < 0 ? undefined : read;
+    } else throw syntaxError();
+  }
+  const [key, name] = [arg(args, 1), arg(args, 2)];
+  const stream = yield* Stream.open(key);
+  if (!stream.isThere && !makesStream) throw new CommandError(NO_STREAM);
+  const found = yield* stream.group(name);
+  if (subcommand === 'create') {
+    const lastId = idOrLast(arg(args, 3), stream);
+    if (found !== undefined) throw new CommandError('BUSYGROUP Consumer Group name already exists');
+    const group = yield* stream.createGroup(name);
+    Object.assign(group, { lastId, entriesRead });
+    group.save();
+    yield* stream.save();
+    return OK;
+  }
+  if (subcommand === 'destroy') {
+    if (!(yield* stream.removeGroup(name))) return 0;
+    yield* stream.save();
+    return 1;
+  }
+  if (found === undefined) {
+    const shown = Buffer.from(nameOf(key)).toString();
+    throw new CommandError(`NOGROUP No such consumer group '${name.toString()}' for key name '${shown}'`);
+  }
+  const reply = yield* change(subcommand, args, { stream, group: found, entriesRead });
+  found.save();
+  yield* stream.save();
+  return reply;
+}
+
+const NO_STREAM =
+  'ERR The XGROUP subcommand requires the key to exist. Note that for CREATE you may want to use the MKSTREAM option to create an empty stream automatically.';
+/** Words of each, its own included, without options. */
+const ARITY: ReadonlyMap<string, number> = new Map([
+  ['create', 4],
+  ['setid', 4],
+  ['destroy', 3],
+  ['createconsumer', 4],
+  ['delconsumer', 4],
+]);
+
+function* change(
+  subcommand: string,
+  args: readonly Buffer[],
+  { stream, group, entriesRead }: Opened & { readonly entriesRead: number | undefined },
+): Steps<Reply> {
+  if (subcommand === 'setid') {
+    const text = arg(args, 3).toString('latin1');
+    group.lastId = text === '-' ? 0n : text === '+' ? MAX_ID : idOrLast(arg(args, 3), stream);
+    group.entriesRead = entriesRead;
+    return OK;
+  }
+  const name = arg(args, 3);
+  const known = group.find(name);
+  if (subcommand === 'delconsumer') return known === undefined ? 0 : yield* group.removeConsumer(known);
+  group.consumer(name, Date.now());
+  return known === undefined ? 1 : 0;
+}
+
+/** How many entries a group has before it; null: nobody knows. */
+export function* lagOf(stream: Stream, group: Group): Steps<number | null> {
+  const { added, deletedId } = stream;
+  if (added === 0) return 0;
+  const isWhole = stream.length === 0 || deletedId === 0n || deletedId < group.lastId;
+  const read =
+    group.entriesRead !== undefined && isWhole ? group.entriesRead : yield* entriesUpTo(stream, group.lastId);
+  return read === undefined ? null : added - read;
+}
+
+const COURSES: readonly CourseRow[] = [
+  {
+    ...{ name: 'xack', arity: -4, flags: WRITE, since: '5.0.0', usage: 'key group id [id ...]' },
+    summary: 'Says that entries are done: they are pending no longer',
+    course: acknowledge,
+  },
+  {
+    ...{ name: 'xpending', arity: -3, flags: ['readonly'], since: '5.0.0' },
+    usage: 'key group [[IDLE min-idle-time] start end count [consumer]]',
+    summary: 'Entries that were handed to consumers and are not acknowledged',
+    course: pending,
+  },
+  {
+    ...{ name: 'xclaim', arity: -6, flags: WRITE, since: '5.0.0' },
+    usage:
+      'key group consumer min-idle-time id [id ...] [IDLE ms] [TIME unix-time-milliseconds] [RETRYCOUNT count] [FORCE] [JUSTID] [LASTID id]',
+    summary: 'Hands pending entries to another consumer',
+    course: claim,
+  },
+  {
+    ...{ name: 'xautoclaim', arity: -6, flags: WRITE, since: '6.2.0' },
+    usage: 'key group consumer min-idle-time start [COUNT count] [JUSTID]',
+    summary: 'The same for those that have been pending for so long, from a name on',
+    course: claimOld,
+  },
+  {
+    ...{ name: 'xgroup', arity: -2, flags: ['write', 'denyoom'], keys: [2, 2, 1], since: '5.0.0' },
+    usage:
+      'CREATE key group <id | $> [MKSTREAM] [ENTRIESREAD entries-read] | SETID key group <id | $> [ENTRIESREAD entries-read] | DESTROY key group | CREATECONSUMER key group consumer | DELCONSUMER key group consumer',
+    summary: 'Makes, changes and removes groups and their consumers',
+    course: manage,
+  },
+];
+
+export const GROUP_COMMANDS: readonly Command[] = COURSES.map((row) => courseCommand('stream', row));

@@ -1,0 +1,264 @@
+/** XREAD and XREADGROUP: what is new in streams, for which clients may wait. */
+import { nameOf } from '../../store/databases.js';
+import { valuesIn } from '../../store/hashes/hash-answers.js';
+import { arg, type Command, CommandError, integer, NO_KEYS, syntaxError, word } from '../command.js';
+import type { Course } from '../plan.js';
+import type { RedisClient } from '../redis-client.js';
+import { errorReply, type Reply } from '../replies.js';
+import { takeOrWait } from './blocking-command.js';
+import { type CourseRow, courseCommand, runCourse } from './collection-command.js';
+import type { Steps } from './collection-draft.js';
+import { lastIdIn, STATE_NAME, Stream } from './stream.js';
+import { entryReply } from './stream-commands.js';
+import type { Consumer, Group } from './stream-group.js';
+import { idText, MAX_ID, readId } from './stream-id.js';
+
+interface Reading {
+  readonly keys: readonly Buffer[];
+  readonly ids: readonly Buffer[];
+  /** Where the first of these is among the words. */
+  readonly idsAt: number;
+  readonly count: number;
+  /** Undefined: it does not wait. */
+  readonly waitMs: number | undefined;
+  readonly group?: readonly [name: Buffer, consumer: Buffer];
+  readonly isSettled: boolean;
+}
+
+const GONE = errorReply('UNBLOCKED the stream key no longer exists');
+
+/** The place behind STREAMS; undefined: there is none. */
+function placeOfStreams(args: readonly Buffer[]): number | undefined {
+  for (let i = 0; i < args.length; i++) {
+    const option = word(args, i);
+    if (option === 'streams') return i + 1;
+    i += option === 'group' ? 2 : option === 'noack' ? 0 : 1;
+  }
+  return undefined;
+}
+
+function placesOfKeys(args: readonly Buffer[]): Command['keys'] {
+  const at = placeOfStreams(args);
+  const count = at === undefined ? 0 : (args.length - at) / 2;
+  return at === undefined || count < 1 || !Number.isInteger(count) ? NO_KEYS : [at + 1, at + count, 1];
+}
+
+function readingIn(name: string, args: readonly Buffer[]): Reading {
+  const at = placeOfStreams(args);
+  if (at === undefined) throw syntaxError();
+  let [count, waitMs]: [number, number | undefined] = [Infinity, undefined];
+  let group: Reading['group'];
+  let isSettled = false;
+  for (let i = 0; i < at - 1; i++) {
+    const option = word(args, i);
+    if (option === 'count') count = Math.max(0, integer(arg(args, ++i))) || Infinity;
+    else if (option === 'block') {
+      const text = arg(args, ++i).toString('latin1');
+      if (!/^-?\d{1,18}$/.test(text)) throw new CommandError('ERR timeout is not an integer or out of range');
+      if (Number(text) < 0) throw new CommandError('ERR timeout is negative');
+      waitMs = Number(text) || Infinity;
+    } else if (name === 'xreadgroup' && option === 'group') group = [arg(args, ++i), arg(args, ++i)];
+    else if (name === 'xreadgroup' && option === 'noack') isSettled = true;
+    else throw syntaxError();
+  }
+  const half = (args.length - at) / 2;
+  if (half < 1 || !Number.isInteger(half)) {
+    throw new CommandError("ERR Unbalanced XREAD list of streams: for each stream key an ID or '$' must be specified.");
+  }
+  if (name === 'xreadgroup' && group === undefined) {
+    throw new CommandError('ERR Missing GROUP option for XREADGROUP');
+  }
+  const [keys, ids] = [args.slice(at, at + half), args.slice(at + half)];
+  return { keys, ids, idsAt: at + half, count, waitMs, ...(group && { group }), isSettled };
+}
+
+function checkId(id: string, isOfGroup: boolean): void {
+  if (id === '>' && !isOfGroup) {
+    throw new CommandError(
+      'ERR The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer> option.',
+    );
+  }
+  if (id === '$' && isOfGroup) {
+    throw new CommandError(
+      'ERR The $ ID is meaningless in the context of XREADGROUP: you want to read the history of this consumer by specifying a proper ID, or use the > ID to get new messages. The $ ID would just return an empty result set.',
+    );
+  }
+  if (id !== '>' && id !== '$') readId(Buffer.from(id));
+}
+
+const told = (found: readonly (readonly [Buffer, Reply])[]): Reply => {
+  if (found.length === 0) return { type: 'no-array' };
+  return { type: 'map', entries: found.map(([key, entries]) => [nameOf(key), entries]), isNested: true };
+};
+
+function* read(args: readonly Buffer[]): Course {
+  const { keys, ids, count } = readingIn('xread', args);
+  ids.forEach((id) => checkId(id.toString('latin1'), false));
+  const found: (readonly [Buffer, Reply])[] = [];
+  for (const [i, key] of keys.entries()) {
+    const id = arg(ids, i);
+    const stream = yield* Stream.open(key);
+    const after = id.toString('latin1') === '$' ? stream.lastId : readId(id);
+    const entries = stream.isThere && after < MAX_ID ? yield* stream.range(after + 1n, MAX_ID, count) : [];
+    if (entries.length > 0) found.push([key, entries.map(entryReply)]);
+  }
+  return told(found);
+}
+
+interface ReadStream {
+  readonly stream: Stream;
+  readonly group: Group;
+}
+
+/** All of them, before anything is handed out. A key may be named twice. */
+function* openAll({ keys, ids, group: names }: Reading): Steps<ReadonlyMap<string, ReadStream>> {
+  const name = names?.[0] ?? Buffer.alloc(0);
+  const all = new Map<string, ReadStream>();
+  for (const [i, key] of keys.entries()) {
+    const text = key.toString('latin1');
+    const stream = all.get(text)?.stream ?? (yield* Stream.open(key));
+    const group = all.get(text)?.group ?? (yield* stream.group(name));
+    if (group === undefined) {
+      const pair = `No such key '${Buffer.from(nameOf(key)).toString()}' or consumer group '${name.toString()}'`;
+      throw new CommandError(`NOGROUP ${pair} in XREADGROUP with GROUP option`);
+    }
+    checkId(arg(ids, i).toString('latin1'), true);
+    all.set(text, { stream, group });
+  }
+  return all;
+}
+
+function* readOfGroup(args: readonly Buffer[]): Course {
+  const reading = readingIn('xreadgroup', args);
+  const consumerName = reading.group?.[1] ?? Buffer.alloc(0);
+  const all = yield* openAll(reading);
+  const found: (readonly [Buffer, Reply])[] = [];
+  for (const [i, key] of reading.keys.entries()) {
+    const opened = all.get(key.toString('latin1'));
+    if (opened === undefined) continue;
+    const { stream, group } = opened;
+    const nowMs = Date.now();
+    const isKnown = group.find(consumerName) !== undefined;
+    const consumer = group.consumer(consumerName, nowMs);
+    const id = arg(reading.ids, i);
+    const isNew = id.toString('latin1') === '>';
+    const entries = isNew
+      ? yield* deliverNew(stream, group, { ...reading, consumer, nowMs })
+      : yield* repeat(stream, group, { ...reading, consumer, nowMs, after: readId(id) });
+    // Who waits asks again and again: only what changes is written.
+    if (entries.length > 0 || !isKnown) {
+      consumer.seenMs = nowMs;
+      if (entries.length > 0) consumer.activeMs = nowMs;
+      group.save();
+      yield* stream.save();
+    }
+    if (entries.length > 0 || !isNew) found.push([key, entries]);
+  }
+  return told(found);
+}
+
+interface Delivery {
+  readonly consumer: Consumer;
+  readonly nowMs: number;
+  readonly count: number;
+}
+
+function* deliverNew(
+  stream: Stream,
+  group: Group,
+  { consumer, nowMs, count, isSettled }: Delivery & Pick<Reading, 'isSettled'>,
+): Steps<Reply[]> {
+  if (group.lastId >= stream.lastId) return [];
+  const entries = yield* stream.range(group.lastId + 1n, MAX_ID, count);
+  for (const { id } of entries) {
+    yield* countRead(stream, group, id);
+    if (!isSettled) yield* group.deliver({ id, consumer, deliveredMs: nowMs, deliveries: 1 });
+  }
+  return entries.map(entryReply);
+}
+
+/** The group has come to that entry. How many it has read is known as long as none behind it was deleted. */
+function* countRead(stream: Stream, group: Group, id: bigint): Steps<void> {
+  const isWhole = stream.deletedId < id;
+  group.entriesRead =
+    group.entriesRead !== undefined && isWhole ? group.entriesRead + 1 : yield* entriesUpTo(stream, id);
+  group.lastId = id;
+}
+
+/** How many there have ever been up to that one; undefined: nobody knows. */
+export function* entriesUpTo(stream: Stream, id: bigint): Steps<number | undefined> {
+  const { added, length, lastId, deletedId } = stream;
+  if (added === 0) return 0;
+  if (length === 0 && id <= lastId) return added;
+  if (id === lastId) return added;
+  if (id > lastId) return undefined;
+  const first = yield* stream.firstId();
+  if (deletedId !== 0n && deletedId >= first) return undefined;
+  return id < first ? added - length : id === first ? added - length + 1 : undefined;
+}
+
+/** What is pending for him, once more. */
+function* repeat(
+  stream: Stream,
+  group: Group,
+  { consumer, nowMs, count, after }: Delivery & { readonly after: bigint },
+): Steps<Reply[]> {
+  if (after >= MAX_ID) return [];
+  const pending = yield* group.pendingFrom(after + 1n, MAX_ID, count, (each) => each.consumer === consumer);
+  const entries = yield* stream.find(pending.map(({ id }) => id));
+  const replies: Reply[] = [];
+  for (const [i, one] of pending.entries()) {
+    const entry = entries[i];
+    replies.push(entry === undefined ? [idText(one.id), { type: 'no-array' }] : entryReply(entry));
+    if (entry === undefined) continue;
+    yield* group.deliver({ ...one, deliveredMs: nowMs, deliveries: one.deliveries + 1 });
+  }
+  return replies;
+}
+
+/** `$` means what is last when the wait begins. */
+async function withIds({ requests }: RedisClient, args: readonly Buffer[], reading: Reading): Promise<Buffer[]> {
+  const words = [...args];
+  for (const [i, id] of reading.ids.entries()) {
+    if (id.toString('latin1') !== '$' || reading.group !== undefined) continue;
+    const hash = { type: 'fields', names: [STATE_NAME], of: 'stream' } as const;
+    const answer = await requests.execute({ type: 'get', key: arg(reading.keys, i), hash });
+    const state = answer.type === 'get' ? valuesIn(answer.value, 1)[0] : null;
+    words[reading.idsAt + i] = Buffer.from(idText(lastIdIn(state)));
+  }
+  return words;
+}
+
+function readCommand(row: CourseRow): Command {
+  const command: Command = courseCommand('stream', {
+    ...row,
+    ...{ keys: NO_KEYS, findKeys: placesOfKeys, goesAlone: true },
+    run: async (client, args) => {
+      const reading = readingIn(command.name, args);
+      const { waitMs, keys, group } = reading;
+      if (waitMs === undefined || client.isExecuting) return runCourse(client, command, args);
+      const words = await withIds(client, args, reading);
+      const take = (): Promise<Reply> => runCourse(client, command, words);
+      // Consumers of a group share the entries, all others get each.
+      const kind = group && `group ${group[0].toString('latin1')}`;
+      const ofGroup = kind === undefined ? {} : { kind, gone: GONE };
+      return takeOrWait(client, keys, { waitMs, group: 'stream', attempt: take, take, ...ofGroup });
+    },
+  });
+  return command;
+}
+
+export const READ_COMMANDS: readonly Command[] = [
+  readCommand({
+    ...{ name: 'xread', arity: -4, flags: ['readonly', 'blocking', 'movablekeys'], since: '5.0.0' },
+    usage: '[COUNT count] [BLOCK milliseconds] STREAMS key [key ...] id [id ...]',
+    summary: 'What streams have behind the entries with those names; $: behind the last one. BLOCK waits for it',
+    course: read,
+  }),
+  readCommand({
+    ...{ name: 'xreadgroup', arity: -7, flags: ['write', 'blocking', 'movablekeys'], since: '5.0.0' },
+    usage: 'GROUP group consumer [COUNT count] [BLOCK milliseconds] [NOACK] STREAMS key [key ...] id [id ...]',
+    summary: 'Hands a consumer of a group what none of them has got (>), or once more what is pending for him',
+    course: readOfGroup,
+  }),
+];

@@ -1,0 +1,26 @@
+/** Which words of a request are keys, and what the store knows them by in the database of a connection (store/databases.ts). */
+import { markOf } from '../store/databases.js';
+import type { Command } from './command.js';
+
+function placesOf({ keys, findKeys }: Command, args: readonly Buffer[]): (place: number) => boolean {
+  const ranges = findKeys === undefined ? [keys] : [keys, findKeys(args)];
+  return (place) =>
+    ranges.some(([first, last, step]) => {
+      const end = last < 0 ? args.length + last : last - 1;
+      return first > 0 && place >= first - 1 && place <= end && (place - first + 1) % step === 0;
+    });
+}
+
+/** The keys among the words that follow a command's name. */
+export function keysAmong(command: Command, args: readonly Buffer[]): readonly Buffer[] {
+  const isKey = placesOf(command, args);
+  return args.filter((_, place) => isKey(place));
+}
+
+/** The words that follow a command's name, with keys as the store has them. An empty one stays empty: it is refused. */
+export function inDatabase(database: number, command: Command, args: readonly Buffer[]): readonly Buffer[] {
+  if (database === 0) return args;
+  const isKey = placesOf(command, args);
+  const mark = markOf(database);
+  return args.map((word, place) => (isKey(place) && word.length > 0 ? Buffer.concat([mark, word]) : word));
+}

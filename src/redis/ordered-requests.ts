@@ -1,0 +1,320 @@
+/**
+ * The requests of one connection whose client counts on their order, as Redis' clients do: for each key they take effect in the order in
+ * which they were made, whatever waits or is tried again inside of the node. Those for different keys go side by side.
+ */
+import { PendingRequest } from '../actors/data/pending-request.js';
+import type { RpcServer } from '../actors/rpc-server.js';
+import type { DcacheError } from '../base/errors.js';
+import { isWrite, type KvRequest } from '../store/requests.js';
+import type { Visitor } from '../service/access.js';
+import type { Ask, KvAnswer } from '../service/ask.js';
+
+type KeyedRequest = Extract<KvRequest, { readonly key: Uint8Array }>;
+
+/** A request that has its turn with its key. */
+export abstract class InOrder extends PendingRequest {
+  /** From when it has one. */
+  order: KeyOrder | undefined;
+  hash = 0;
+  touch: Touch = 'reads';
+
+  /** The request is answered. */
+  abstract onAnswer(answer: KvAnswer): void;
+  protected abstract onRefusal(error: DcacheError): void;
+
+  override onPlaced(): void {
+    this.isPlaced = true;
+    this.order?.placed(this.hash);
+  }
+
+  protected answered(answer: KvAnswer): void {
+    this.leave();
+    this.onAnswer(answer);
+  }
+
+  protected refused(error: DcacheError): void {
+    this.leave();
+    this.onRefusal(error);
+  }
+
+  /** What has waited for it begins when the store has done what it is at. */
+  private leave(): void {
+    const { order, hash, touch, isPlaced } = this;
+    if (order === undefined) return;
+    if (order.isWaitedFor) queueMicrotask(() => order.over(hash, touch, isPlaced));
+    else order.over(hash, touch, isPlaced);
+  }
+}
+
+/** Asks for a promise. */
+class Awaited extends InOrder {
+  readonly onAnswer: (answer: KvAnswer) => void;
+  protected readonly onRefusal: (error: DcacheError) => void;
+
+  constructor(resolve: (answer: KvAnswer) => void, reject: (error: DcacheError) => void) {
+    super();
+    this.onAnswer = resolve;
+    this.onRefusal = reject;
+  }
+}
+
+/** In place of the hash of a key. */
+const ALL_KEYS = -1;
+
+export class OrderedRequests {
+  private readonly service: RpcServer;
+  private readonly visitor: Visitor;
+  private readonly order = new KeyOrder();
+  /** By the hash of a key, or ALL_KEYS: work that has not begun, and behind which nothing waits. */
+  private readonly gatherings = new Map<number, unknown>();
+
+  constructor(service: RpcServer, visitor: Visitor) {
+    this.service = service;
+    this.visitor = visitor;
+  }
+
+  /** @param caller asks for this alone */
+  ask(request: KeyedRequest, caller: InOrder): void {
+    const { service, visitor, order } = this;
+    const hash = keyHash(request.key);
+    if (this.gatherings.size > 0) this.endGathering(hash);
+    if (request.type === 'get' && order.mayReadAtOnce(hash)) {
+      const known = service.readAtOnce(visitor, request, false);
+      if (known !== undefined) return caller.onAnswer(known);
+    }
+    const touch = isWrite(request) ? 'writes' : 'reads';
+    caller.order = order;
+    caller.hash = hash;
+    caller.touch = touch;
+    if (order.enterAtOnce(hash, touch)) service.askPatiently(visitor, request, caller);
+    else order.enter(hash, touch, () => service.askPatiently(visitor, request, caller));
+  }
+
+  /** Rejects with a DcacheError. */
+  execute(request: KvRequest): Promise<KvAnswer> {
+    if (!('key' in request)) return this.alone((ask) => ask(request));
+    return new Promise((resolve, reject) => this.ask(request, new Awaited(resolve, reject)));
+  }
+
+  /** Several requests for one key as if they were one write. */
+  change<Result>(key: Uint8Array, work: (ask: Ask) => Promise<Result>): Promise<Result> {
+    const hash = keyHash(key);
+    this.endGathering(hash);
+    return new Promise((resolve, reject) => {
+      this.order.enter(hash, 'writes', () => {
+        work(this.askAtOnce)
+          .finally(() => this.order.over(hash, 'writes', false))
+          .then(resolve, reject);
+      });
+    });
+  }
+
+  /** Work that concerns all keys: behind everything that came before it, ahead of everything that comes later. */
+  alone<Result>(work: (ask: Ask) => Promise<Result>): Promise<Result> {
+    if (this.gatherings.size > 0) this.gatherings.clear();
+    return new Promise((resolve, reject) => {
+      this.order.enterAlone(() => {
+        work(this.askAtOnce)
+          .finally(() => this.order.aloneOver())
+          .then(resolve, reject);
+      });
+    });
+  }
+
+  /**
+   * As `change`, or as `alone` without a key, of work that takes in more of its kind until it begins. Without a key that is not before all that has come with it is read.
+   * @param gathering what `gatheringFor` gives meanwhile
+   */
+  gather(key: Uint8Array | undefined, gathering: unknown, work: (ask: Ask) => Promise<void>): Promise<void> {
+    const hash = key === undefined ? ALL_KEYS : keyHash(key);
+    let hasBegun = false;
+    const begin = async (ask: Ask): Promise<void> => {
+      if (key === undefined) await Promise.resolve();
+      hasBegun = true;
+      if (this.gatherings.get(hash) === gathering) this.gatherings.delete(hash);
+      return work(ask);
+    };
+    const done = key === undefined ? this.alone(begin) : this.change(key, begin);
+    if (!hasBegun) this.gatherings.set(hash, gathering);
+    return done;
+  }
+
+  /** What something for that key, or for all keys, would stand right behind. */
+  gatheringFor(key: Uint8Array | undefined): unknown {
+    return this.gatherings.get(ALL_KEYS) ?? (key && this.gatherings.get(keyHash(key)));
+  }
+
+  private endGathering(hash: number): void {
+    this.gatherings.delete(hash);
+    this.gatherings.delete(ALL_KEYS);
+  }
+
+  private readonly askAtOnce: Ask = (request) => this.service.executePatiently(this.visitor, request);
+}
+
+export type Touch = 'reads' | 'writes';
+
+interface Waiting {
+  readonly touch: Touch;
+  readonly begin: () => void;
+}
+
+/**
+ * The order of one connection's work, key by key: what touches a key begins when it can no longer be seen or overtaken by what came
+ * before it. Reads of a key go together, and so does what concerns different keys; what concerns all keys goes alone.
+ *
+ * A write need not be answered for that. Once it is *placed* (its change is in the primary's log behind all earlier ones) whatever is
+ * decided later comes after it, at this primary and at every later one.
+ *
+ * Most keys are touched by one request at a time, and are remembered in arrays of numbers: a Map of objects that come and go would keep
+ * dead requests alive until all memory is collected.
+ */
+export class KeyOrder {
+  /**
+   * Keys that are touched now, by hash (two that share one wait for each other without need), and what is under way there: so many
+   * reads, or WRITTEN for a write that is not placed yet, or 0 for writes that are.
+   */
+  private readonly hashes: number[] = [];
+  private readonly touches: number[] = [];
+  /** Begun and not over, of each. */
+  private readonly open: number[] = [];
+  private readonly waiting = new Map<number, Waiting[]>();
+  private underWay = 0;
+  private goesAlone = false;
+  /** What concerns all keys, and everything behind it. */
+  private readonly gate: { readonly isAlone: boolean; readonly begin: () => void }[] = [];
+  /** The hash of which what has waited is being begun, further down the stack: what begins may be placed at once. */
+  private readonly going = new Set<number>();
+
+  /** Whether anything has to wait now. */
+  get isWaitedFor(): boolean {
+    return this.waiting.size > 0 || this.gate.length > 0;
+  }
+
+  /** Whether a read that is over before anything else begins is in order now. */
+  mayReadAtOnce(hash: number): boolean {
+    return this.mayEnter(hash, 'reads');
+  }
+
+  /** As `enter`, if it may begin now; false if it has to wait. */
+  enterAtOnce(hash: number, touch: Touch): boolean {
+    if (!this.mayEnter(hash, touch)) return false;
+    this.underWay++;
+    this.add(hash, touch);
+    return true;
+  }
+
+  /** Calls `begin`, perhaps at once; to be followed by `placed` or `over` of the same key, and by `over` in any case. */
+  enter(hash: number, touch: Touch, begin: () => void): void {
+    if (this.goesAlone || this.gate.length > 0) {
+      this.gate.push({ isAlone: false, begin: () => this.join(hash, touch, begin) });
+    } else this.join(hash, touch, begin);
+  }
+
+  /** The write that began last on that key is placed. */
+  placed(hash: number): void {
+    const at = this.hashes.indexOf(hash);
+    if (at >= 0) this.touches[at] = 0;
+    if (this.waiting.size > 0) this.go(hash);
+  }
+
+  /** @param wasPlaced `placed` has been called for it */
+  over(hash: number, touch: Touch, wasPlaced: boolean): void {
+    this.underWay--;
+    const at = this.hashes.indexOf(hash);
+    if (touch === 'reads') this.touches[at] = (this.touches[at] ?? 0) - 1;
+    else if (!wasPlaced) this.touches[at] = 0;
+    const left = (this.open[at] ?? 0) - 1;
+    if (left > 0) this.open[at] = left;
+    else this.forget(at);
+    if (this.waiting.size > 0) this.go(hash);
+    if (this.gate.length > 0) this.openGate();
+  }
+
+  /** Calls `begin` when nothing is under way; nothing else begins until `aloneOver`. */
+  enterAlone(begin: () => void): void {
+    this.gate.push({ isAlone: true, begin });
+    this.openGate();
+  }
+
+  aloneOver(): void {
+    this.goesAlone = false;
+    this.openGate();
+  }
+
+  private join(hash: number, touch: Touch, begin: () => void): void {
+    this.underWay++;
+    const waiting = this.waiting.get(hash);
+    if (waiting !== undefined) waiting.push({ touch, begin });
+    else if (!this.mayBegin(hash, touch)) this.waiting.set(hash, [{ touch, begin }]);
+    else {
+      this.add(hash, touch);
+      begin();
+    }
+  }
+
+  private go(hash: number): void {
+    if (!this.waiting.has(hash) || this.going.has(hash)) return;
+    this.going.add(hash);
+    for (;;) {
+      const waiting = this.waiting.get(hash);
+      const next = waiting?.[0];
+      if (waiting === undefined || next === undefined || !this.mayBegin(hash, next.touch)) break;
+      waiting.shift();
+      if (waiting.length === 0) this.waiting.delete(hash);
+      this.add(hash, next.touch);
+      next.begin();
+    }
+    this.going.delete(hash);
+  }
+
+  private mayEnter(hash: number, touch: Touch): boolean {
+    return !this.goesAlone && this.gate.length === 0 && !this.waiting.has(hash) && this.mayBegin(hash, touch);
+  }
+
+  private mayBegin(hash: number, touch: Touch): boolean {
+    const at = this.hashes.indexOf(hash);
+    const found = at < 0 ? 0 : (this.touches[at] ?? 0);
+    return found === 0 || (found > 0 && touch === 'reads');
+  }
+
+  private add(hash: number, touch: Touch): void {
+    let at = this.hashes.indexOf(hash);
+    if (at < 0) {
+      at = this.hashes.push(hash) - 1;
+      this.touches[at] = 0;
+      this.open[at] = 0;
+    }
+    this.open[at] = (this.open[at] ?? 0) + 1;
+    this.touches[at] = touch === 'reads' ? (this.touches[at] ?? 0) + 1 : WRITTEN;
+  }
+
+  /** The last one takes its place. */
+  private forget(at: number): void {
+    const [hash = 0, touch = 0, open = 0] = [this.hashes.pop(), this.touches.pop(), this.open.pop()];
+    if (at === this.hashes.length) return;
+    this.hashes[at] = hash;
+    this.touches[at] = touch;
+    this.open[at] = open;
+  }
+
+  private openGate(): void {
+    while (!this.goesAlone) {
+      const next = this.gate[0];
+      if (next === undefined || (next.isAlone && this.underWay > 0)) return;
+      this.gate.shift();
+      this.goesAlone = next.isAlone;
+      next.begin();
+    }
+  }
+}
+
+const WRITTEN = -1;
+
+/** FNV-1a over the key's bytes. */
+function keyHash(key: Uint8Array): number {
+  let hash = 0x811c9dc5;
+  for (let i = 0; i < key.length; i++) hash = Math.imul(hash ^ (key[i] ?? 0), 0x01000193);
+  // A small integer, which needs no memory of its own.
+  return hash & 0x3fffffff;
+}

@@ -1,0 +1,252 @@
+/** Commands as scripts and transactions run them where their keys are, on a copy of these: those about single keys, and a few about none. */
+import { EMPTY_BYTES } from '../../base/bytes.js';
+import { DcacheError } from '../../base/errors.js';
+import { LIMITS } from '../../base/limits.js';
+import { namesOf } from '../../store/commands/change-hash.js';
+import type { DraftStore } from '../../store/draft-store.js';
+import { mayUseKey } from '../../cluster/users.js';
+import { nameOf } from '../../store/databases.js';
+import type { BuiltKeys } from '../../store/scripts.js';
+import {
+  checkKey,
+  isWrite,
+  type KeyEvent,
+  type KeyReply,
+  type KeyRequest,
+  requestBytes,
+} from '../../store/requests.js';
+import { eventsOf } from '../../store/watch/key-events.js';
+import { whyAbsent } from '../absent-commands.js';
+import { arg, type Command, CommandError, waysTogether } from '../command.js';
+import { databaseNumber, NOT_YET } from '../database-number.js';
+import { inDatabase } from '../keys-among.js';
+import { failureReply } from '../outcomes.js';
+import { type Course, goThrough, type Plan, tellReplies } from '../plan.js';
+import { OK, type Reply } from '../replies.js';
+import { witness } from './command-events.js';
+import type { KeyLists } from './key-lists.js';
+import { type ScriptScope, textOf } from './program.js';
+import type { PublishedMessage } from './published.js';
+
+interface WiderScope extends Pick<ScriptScope, 'isCluster' | 'prefixes'> {
+  /** Of what follows: a script may choose another one. */
+  database: number;
+  readonly isHere: BuiltKeys;
+  /** For KEYS. */
+  readonly lists: () => KeyLists;
+}
+
+export interface CommandsWithin {
+  /** By their names in lower case. */
+  readonly table: ReadonlyMap<string, Command>;
+  readonly draft: DraftStore;
+  /** Those that may be used, as the store knows them. */
+  readonly keys: Set<string>;
+  /** Of a script that may use others. */
+  readonly scope?: WiderScope | undefined;
+  isReadOnly: boolean;
+  /** What is too large ends all of them: it is no reply. */
+  readonly refusesLarge?: true;
+  readonly nowMs: number;
+  /** What is published, for whoever hands it on; undefined: nobody does. */
+  readonly published?: PublishedMessage[] | undefined;
+  /** What has happened to keys; undefined: nobody listens. */
+  readonly events?: KeyEvent[] | undefined;
+  /** Is told how many bytes a command has had to handle, and about how many fields. */
+  readonly onBytes?: (bytes: number, fields: number) => void;
+  /** Is told whenever a command has worked on many items without asking anything. */
+  readonly onPause?: (() => void) | undefined;
+}
+
+const USUAL_FIELD_BYTES = 32;
+
+/** What is about all keys, and so of no use where only a few are at hand. */
+const ABOUT_ALL = new Set(['scan', 'keys', 'randomkey', 'dbsize', 'flushdb', 'flushall']);
+
+/** Carries a command out. What fails is a reply. */
+export function commandWithin(within: CommandsWithin, all: readonly Buffer[]): Reply {
+  try {
+    const [name, words] = [textOf(all[0] ?? EMPTY_BYTES).toLowerCase(), all.slice(1)];
+    const command = within.table.get(name);
+    if (command === undefined) {
+      const reason = whyAbsent(name);
+      const told = reason === undefined ? '' : `: ${name.toUpperCase()}; ${reason}`;
+      throw new CommandError(`ERR Unknown Redis command called from script${told}`);
+    }
+    const { arity } = command;
+    if (arity > 0 ? all.length !== arity : all.length < -arity) {
+      throw new CommandError('ERR Wrong number of args calling Redis command from script');
+    }
+    if (within.isReadOnly && command.flags.includes('write')) {
+      throw new CommandError('ERR Write commands are not allowed from read-only scripts.');
+    }
+    const plain = withoutKeys(within, name, words);
+    if (plain !== undefined) return plain;
+    if (name === 'publish' || name === 'spublish') return publish(within, name, words);
+    const args = inDatabase(within.scope?.database ?? 0, command, words);
+    if (command.plan !== undefined) return carryOut(within, command.plan(args));
+    if (command.course !== undefined) return follow(within, command, args, command.course(args));
+    if (name === 'keys' && within.scope !== undefined) {
+      const asked = { database: within.scope.database, pattern: arg(words, 0) };
+      return within.scope.lists().find(asked, (names) => within.onBytes?.(0, names));
+    }
+    if (!ABOUT_ALL.has(name)) throw new CommandError('ERR This Redis command is not allowed from script');
+    throw new CommandError(`ERR ${name.toUpperCase()} is about all keys; ask for it outside of the script`);
+  } catch (error) {
+    // A defect, or a stack that is full: the draft is perhaps half changed.
+    if (!(error instanceof CommandError || error instanceof DcacheError)) throw error;
+    if (within.refusesLarge && error instanceof DcacheError && error.code === 'VALUE_TOO_LARGE') throw error;
+    return failureReply(error, true);
+  }
+}
+
+/** Nobody knows yet how many will get it. */
+function publish({ published, isReadOnly }: CommandsWithin, name: string, args: readonly Buffer[]): Reply {
+  if (isReadOnly) throw new CommandError('ERR Write commands are not allowed from read-only scripts.');
+  if (published === undefined) throw new CommandError('ERR This Redis command is not allowed from script');
+  published.push({ isSharded: name === 'spublish', channel: arg(args, 0), data: arg(args, 1) });
+  return 0;
+}
+
+function carryOut(within: CommandsWithin, plan: Plan): Reply {
+  for (const { key } of plan.requests) requireUsable(within, key);
+  for (const { key } of plan.atOnce?.unchanged ?? []) if (isThere(within, key)) plan.atOnce?.otherwise();
+  const most = LIMITS.maxScriptMemoryBytes;
+  let bytes = 0;
+  const replies = plan.requests.map((request) => {
+    const reply = carryOutOne(within, request);
+    within.events?.push(...eventsOf(request, reply, within.nowMs));
+    if (reply.type === 'get') bytes += reply.value?.length ?? 0;
+    // One value may be named many times.
+    if (bytes > most) throw new DcacheError('VALUE_TOO_LARGE', `the values have more than ${most} bytes`);
+    return reply;
+  });
+  return tellReplies(plan, replies);
+}
+
+function follow(within: CommandsWithin, command: Command, args: readonly Buffer[], course: Course): Reply {
+  const { events } = within;
+  if (events === undefined) return goThrough(course, (request) => askDeclared(within, request), within.onPause);
+  const written = new Set<string>();
+  const eventsBy = witness({
+    command,
+    args,
+    isWritten: (key) => written.has(textOf(key)),
+    isThere: (key) => readWithin(within, 'exists', [key]) === 1,
+    read: (name, ...words) => readWithin(within, name, words),
+  });
+  const reply = goThrough(
+    course,
+    (request) => {
+      if (isWrite(request)) written.add(textOf(request.key));
+      return askDeclared(within, request);
+    },
+    within.onPause,
+  );
+  events.push(...(eventsBy?.(reply) ?? []));
+  return reply;
+}
+
+/**
+ * A look at keys that no client has asked for. Undefined if it is refused, as for a key of another type: the client's own command will say why.
+ * @param args with keys as the store has them
+ */
+export function readWithin(within: CommandsWithin, name: string, args: readonly Buffer[]): Reply | undefined {
+  const { plan, course } = within.table.get(name) ?? {};
+  try {
+    return plan ? carryOut(within, plan(args)) : course && goThrough(course(args), (part) => askDeclared(within, part));
+  } catch (error) {
+    if (error instanceof CommandError || error instanceof DcacheError) return undefined;
+    throw error;
+  }
+}
+
+function askDeclared(within: CommandsWithin, request: KeyRequest): KeyReply {
+  requireUsable(within, request.key);
+  return carryOutOne(within, request);
+}
+
+function carryOutOne({ draft, onBytes, refusesLarge }: CommandsWithin, request: KeyRequest): KeyReply {
+  // A script would keep the half of the command that came before: it is refused as a whole, at its end.
+  if (request.type === 'change-hash' && refusesLarge) checkChange(request);
+  const reply = draft.carryOut(request);
+  onBytes?.(handledBytes(draft, request, reply), fieldsHandled(request, reply));
+  return reply;
+}
+
+/** What is too large to be written in the end is refused before it takes long. */
+function checkChange(request: KeyRequest): void {
+  const [bytes, most] = [requestBytes(request), LIMITS.maxTransactionBytes];
+  if (bytes > most)
+    throw new DcacheError('VALUE_TOO_LARGE', `the change has ${bytes} bytes, at most ${most} are allowed`);
+}
+
+function fieldsHandled(request: KeyRequest, reply: KeyReply): number {
+  if (request.type === 'change-hash')
+    return request.change.type === 'set' ? request.change.fields.length : namesOf(request.change).length;
+  if (request.type !== 'get' || request.hash === undefined || reply.type !== 'get') return 0;
+  return request.hash.type === 'fields' ? request.hash.names.length : (reply.value?.length ?? 0) / USUAL_FIELD_BYTES;
+}
+
+function handledBytes(draft: DraftStore, request: KeyRequest, reply: KeyReply): number {
+  if (request.type === 'change-hash') return requestBytes(request);
+  if (reply.type === 'append' || reply.type === 'overwrite') return reply.valueBytes;
+  if (request.type !== 'get' || reply.type !== 'get') return 0;
+  if (request.range === undefined) return reply.value?.length ?? 0;
+  // For a part of a value all of it is looked at.
+  const whole = draft.carryOut({ type: 'inspect', key: request.key });
+  return whole.type === 'inspect' ? whole.valueBytes : 0;
+}
+
+function isThere({ draft }: CommandsWithin, key: Uint8Array): boolean {
+  const found = draft.carryOut({ type: 'inspect', key });
+  return found.type === 'inspect' && found.found;
+}
+
+/** For the rest of the script. */
+function select({ scope }: CommandsWithin, [index]: readonly Buffer[]): Reply {
+  const database = index === undefined ? 0 : databaseNumber(index);
+  if (database > 0 && scope?.isCluster !== false) {
+    throw new CommandError(`ERR ${scope === undefined ? NOT_YET : 'SELECT is not allowed in cluster mode'}`);
+  }
+  if (scope !== undefined) scope.database = database;
+  return OK;
+}
+
+/** One that a script has built has to lie with those that it declares, and is held against the rights of its user. @throws CommandError, KeyNeeded */
+function requireUsable({ keys, scope }: CommandsWithin, key: Uint8Array): void {
+  if (scope !== undefined && mayUseKey(scope, nameOf(key))) {
+    checkKey(key);
+    if (scope.isHere(key)) return;
+  }
+  if (keys.has(textOf(key))) return;
+  const name = Buffer.from(nameOf(key)).toString().slice(0, 200);
+  if (scope === undefined) {
+    throw new CommandError(
+      `ERR the script uses the key '${name}', which it does not declare: name all keys behind their number, as in EVAL script 1 ${name}, and read them from KEYS`,
+    );
+  }
+  if (!mayUseKey(scope, nameOf(key))) throw new CommandError(`NOPERM the user may not use the key "${name}"`);
+  throw elsewhere(name, scope.isCluster);
+}
+
+function elsewhere(name: string, isCluster: boolean): CommandError {
+  const problem = `CROSSSLOT the script uses the key '${name}', which is in another slot than those that it declares`;
+  return new CommandError(`${problem}: ${waysTogether(isCluster)}`);
+}
+
+function withoutKeys(within: CommandsWithin, name: string, args: readonly Buffer[]): Reply | undefined {
+  const { nowMs } = within;
+  switch (name) {
+    case 'select':
+      return select(within, args);
+    case 'ping':
+      return args[0] ?? { type: 'status', text: 'PONG' };
+    case 'echo':
+      return args[0] ?? null;
+    case 'time':
+      return [String(Math.floor(nowMs / 1000)), String((nowMs % 1000) * 1000)];
+    default:
+      return undefined;
+  }
+}

@@ -1,0 +1,66 @@
+/**
+ * Several programs (program.ts) as one, from cluster version 5 on. Scripts are named by their SHA-1: those of BullMQ have up to 41 KB.
+ *
+ *   batch := 128(1 byte) (reads only(1 byte) digest(length, bytes) count(varint) place of a key(varint)* program(length, bytes))*
+ *   told  := 3(1 byte) (length, bytes)*            anything else: nothing is done, and they are to come one by one, with their texts
+ */
+import { ByteReader } from '../../base/byte-reader.js';
+import { ByteWriter } from '../../base/byte-writer.js';
+import type { Script } from '../../store/requests.js';
+import { textOf } from './program.js';
+
+export interface BatchedProgram extends Script {
+  /** Of a script whose text is left out; else empty. */
+  readonly digest: string;
+  /** Of its keys among those of the batch. */
+  readonly places: readonly number[];
+}
+
+const BATCH_SIGN = 128;
+/** Neither a reply nor what a list of commands tells begins so. */
+const TOLD_SIGN = 3;
+
+export function encodeBatch(programs: readonly BatchedProgram[]): Uint8Array {
+  const bytes = programs.reduce((sum, { program, places }) => sum + program.length + 3 * places.length + 64, 0);
+  const writer = new ByteWriter(Buffer.allocUnsafe(bytes)).uint8(BATCH_SIGN);
+  for (const { readsOnly, digest, places, program } of programs) {
+    writer
+      .uint8(readsOnly ? 1 : 0)
+      .lengthAndBytes(Buffer.from(digest, 'latin1'))
+      .varint(places.length);
+    for (const place of places) writer.varint(place);
+    writer.lengthAndBytes(program);
+  }
+  return writer.written();
+}
+
+/** Undefined: it is a single one. Views. @throws MalformedBytes */
+export function decodeBatch(bytes: Uint8Array): readonly BatchedProgram[] | undefined {
+  if (bytes[0] !== BATCH_SIGN) return undefined;
+  const reader = new ByteReader(bytes.subarray(1));
+  const programs: BatchedProgram[] = [];
+  while (reader.remaining > 0) {
+    const [readsOnly, digest] = [reader.uint8() === 1, textOf(reader.lengthAndBytes())];
+    const places: number[] = [];
+    for (let left = reader.varint(); left > 0; left--) places.push(reader.varint());
+    programs.push({ readsOnly, digest, places, program: reader.lengthAndBytes() });
+  }
+  return programs;
+}
+
+export function encodeAllTold(all: readonly Uint8Array[]): Uint8Array {
+  const writer = new ByteWriter(Buffer.allocUnsafe(all.reduce((sum, { length }) => sum + length + 8, 1))).uint8(
+    TOLD_SIGN,
+  );
+  for (const told of all) writer.lengthAndBytes(told);
+  return writer.written();
+}
+
+/** What each has told; undefined: nothing is done. Views. */
+export function decodeAllTold(told: Uint8Array): readonly Uint8Array[] | undefined {
+  if (told[0] !== TOLD_SIGN) return undefined;
+  const reader = new ByteReader(told.subarray(1));
+  const all: Uint8Array[] = [];
+  while (reader.remaining > 0) all.push(reader.lengthAndBytes());
+  return all;
+}

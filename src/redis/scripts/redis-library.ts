@@ -1,0 +1,150 @@
+/** `redis` in scripts: commands, and what helps with their replies. */
+import { createHash } from 'node:crypto';
+import type { Logger } from '../../base/log.js';
+import type { Arguments, Builtin } from '../../lua/arguments.js';
+import { general, stepsToWrite } from '../../lua/number-text.js';
+import { LuaTable, LuaError, NOTHING, type Value } from '../../lua/values.js';
+import { REDIS_VERSION } from '../connection-commands.js';
+import type { Protocol, Reply } from '../replies.js';
+import { isError } from '../replies.js';
+import { luaValue } from './lua-replies.js';
+
+/** Where `redis.log` goes, and defects. */
+export type ScriptLog = Pick<Logger, 'debug' | 'info' | 'warn' | 'error'>;
+
+/** What the running script may ask of the program around. */
+export interface ScriptHost {
+  /** Carries a command out. What fails is a reply. */
+  command(words: readonly Buffer[]): Reply;
+  readonly log: ScriptLog;
+  /** In which commands answer. */
+  protocol: Protocol;
+}
+
+const LOG_LEVELS = { LOG_DEBUG: 0, LOG_VERBOSE: 1, LOG_NOTICE: 2, LOG_WARNING: 3 } as const;
+const REPLICATION = { REPL_NONE: 0, REPL_AOF: 1, REPL_SLAVE: 2, REPL_REPLICA: 2, REPL_ALL: 3 } as const;
+
+export const REDIS_CONSTANTS = {
+  ...LOG_LEVELS,
+  ...REPLICATION,
+  REDIS_VERSION,
+  REDIS_VERSION_NUM: 0x00070204,
+} as const;
+
+const DIGITS = 17;
+/** What a command takes, in the time of those, and each of its words. */
+const COMMAND_STEPS = 40;
+const WORD_STEPS = 20;
+/** A string in a list that is answered. */
+const ITEM_STEPS = 5;
+const BYTES_A_STEP = 4;
+
+/** Up to here a loop is faster than the call into the engine. */
+const SHORT_WORD = 48;
+
+function bytesOf(text: string): Buffer {
+  if (text.length > SHORT_WORD) return Buffer.from(text, 'latin1');
+  const bytes = Buffer.allocUnsafe(text.length);
+  for (let i = 0; i < text.length; i++) bytes[i] = text.charCodeAt(i);
+  return bytes;
+}
+
+function wordOf(value: Value): Buffer | undefined {
+  if (typeof value === 'string') return bytesOf(value);
+  if (typeof value !== 'number') return undefined;
+  const isPlain = Number.isSafeInteger(value) && !Object.is(value, -0);
+  return bytesOf(isPlain ? String(value) : general(value, DIGITS));
+}
+
+function raised(args: Arguments, err: string): LuaError {
+  return new LuaError(LuaTable.of({ err }), args.machine.line);
+}
+
+/** @param host the one whose script runs */
+export function redisLibrary(host: () => ScriptHost): Readonly<Record<string, Builtin>> {
+  const ask = (args: Arguments): Reply => {
+    const { values, machine } = args;
+    const words: Buffer[] = [];
+    let steps = COMMAND_STEPS + values.length * WORD_STEPS;
+    for (const value of values) {
+      if (typeof value === 'number') machine.step(stepsToWrite(value));
+      const word = wordOf(value);
+      if (word === undefined) continue;
+      words.push(word);
+      steps += word.length / BYTES_A_STEP;
+    }
+    machine.step(steps);
+    if (values.length === 0) return refusal('Please specify at least one argument for this redis lib call');
+    if (words.length < values.length) return refusal('Lua redis lib command arguments must be strings or integers');
+    return host().command(words);
+  };
+  const told = (args: Arguments, reply: Reply): Value => {
+    const value = luaValue(reply, host().protocol);
+    if (typeof value === 'string') args.machine.make(value.length);
+    if (value instanceof LuaTable) args.machine.step(value.length * ITEM_STEPS);
+    return value;
+  };
+  const answer = (field: 'err' | 'ok'): Builtin => {
+    return (args) => {
+      const [text] = args.values;
+      if (args.count !== 1 || typeof text !== 'string')
+        return [LuaTable.of({ err: 'ERR wrong number or type of arguments' })];
+      if (field === 'ok') return [LuaTable.of({ ok: text })];
+      const told = text.startsWith('-') ? text.slice(1) : text;
+      return [LuaTable.of({ err: told.includes(' ') ? told : `ERR ${told}` })];
+    };
+  };
+  return {
+    call(args) {
+      const reply = ask(args);
+      const value = told(args, reply);
+      if (isError(reply)) throw new LuaError(value, args.machine.line);
+      return [value];
+    },
+    pcall: (args) => [told(args, ask(args))],
+    error_reply: answer('err'),
+    status_reply: answer('ok'),
+    sha1hex(args) {
+      if (args.count !== 1) throw raised(args, 'ERR wrong number of arguments');
+      args.machine.step(COMMAND_STEPS + args.text(0).length / BYTES_A_STEP);
+      return [createHash('sha1').update(args.text(0), 'latin1').digest('hex')];
+    },
+    log(args) {
+      if (args.count < 2) throw raised(args, 'ERR redis.log() requires two arguments or more.');
+      const level = args.values[0];
+      if (typeof level !== 'number') throw raised(args, 'ERR First argument must be a number (log level).');
+      if (level < LOG_LEVELS.LOG_DEBUG || level > LOG_LEVELS.LOG_WARNING)
+        throw raised(args, 'ERR Invalid debug level.');
+      const message = args.values
+        .slice(1)
+        .map((_, i) => args.text(i + 1))
+        .join(' ');
+      host().log[level < LOG_LEVELS.LOG_NOTICE ? 'debug' : level < LOG_LEVELS.LOG_WARNING ? 'info' : 'warn'](
+        {},
+        message,
+      );
+      return NOTHING;
+    },
+    setresp(args) {
+      if (args.count !== 1) throw raised(args, 'ERR redis.setresp() requires one argument.');
+      const version = args.integer(0);
+      if (version !== 2 && version !== 3) throw raised(args, 'ERR RESP version must be 2 or 3.');
+      host().protocol = version;
+      return NOTHING;
+    },
+    /** Effects are replicated in any case. */
+    replicate_commands: () => [true],
+    set_repl(args) {
+      if (args.count !== 1) throw raised(args, 'ERR redis.set_repl() requires two arguments.');
+      const flags = args.integer(0);
+      if ((flags & ~REPLICATION.REPL_ALL) !== 0) {
+        throw raised(args, 'ERR Invalid replication flags. Use REPL_AOF, REPL_REPLICA, REPL_ALL or REPL_NONE.');
+      }
+      return NOTHING;
+    },
+  };
+}
+
+function refusal(text: string): Reply {
+  return { type: 'error', text: `ERR ${text}` };
+}

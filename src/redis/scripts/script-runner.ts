@@ -1,0 +1,456 @@
+/**
+ * Runs scripts on a private copy of their keys: what comes of it is a reply, and requests that carry out what they have done. Nothing is changed
+ * here. A script that raises an error has done what it did before that; one that is stopped has done nothing.
+ */
+import { createHash, randomInt } from 'node:crypto';
+import { MalformedBytes } from '../../base/byte-reader.js';
+import { EMPTY_BYTES } from '../../base/bytes.js';
+import { DcacheError } from '../../base/errors.js';
+import { LIMITS } from '../../base/limits.js';
+import { errorFields } from '../../base/log.js';
+import { DraftStore, type ReadKey } from '../../store/draft-store.js';
+import { nameOf } from '../../store/databases.js';
+import { type KeyEvent, type KeyRequest, requestBytes, type Script, type SeenKey } from '../../store/requests.js';
+import {
+  type BuiltKeys,
+  KeyNeeded,
+  type LongScript,
+  type ScriptAnswer,
+  type ScriptedTransaction,
+  type ScriptEngine,
+} from '../../store/scripts.js';
+import type { KeyWatch } from '../../store/watch/key-watch.js';
+import { library } from '../../lua/arguments.js';
+import { Interpreter } from '../../lua/interpreter.js';
+import { type Bounds, Stopped } from '../../lua/machine.js';
+import { CompileError } from '../../lua/syntax.js';
+import { LuaError, type LuaFunction, LuaTable, type Value } from '../../lua/values.js';
+import { type Command, CommandError, goesOneByOne } from '../command.js';
+import { ITEMS_A_PIECE } from '../pacing.js';
+import { isLarge, type Reply } from '../replies.js';
+import { commandWithin, type CommandsWithin } from './commands-within.js';
+import { KeyLists } from './key-lists.js';
+import { AnswerTooLong, errorText, luaReply } from './lua-replies.js';
+import { type CommandList, decodeProgram, type Program, textOf, TOO_MUCH_AT_ONCE } from './program.js';
+import { type BatchedProgram, decodeBatch, encodeAllTold } from './program-batch.js';
+import { type PublishedMessage, withMessages } from './published.js';
+import { runCommands } from './command-list.js';
+import { REDIS_CONSTANTS, redisLibrary, type ScriptHost, type ScriptLog } from './redis-library.js';
+
+/** Text of scripts that are kept as functions, the ones used last: as functions they take a few hundred times as much. */
+const MOST_COMPILED_BYTES = 256 * 1024;
+
+/** That commands handle in the time of a step of the machine. */
+const BYTES_A_STEP = 128;
+const FIELD_STEPS = 16;
+/** What a field counts as, beside its bytes, in a transaction. */
+const FIELD_BYTES = 96;
+/** So many times sooner. */
+const EARLY = 6;
+
+/** A script that is stopped after it has come upon so many keys or elements may run in turns. */
+const MANY_ITEMS = 200;
+/** What it may take then for each: several times of what BullMQ needs to remove a job. */
+const ITEM_STEPS = 5_000;
+const ITEM_BYTES = 2_048;
+/** A few milliseconds. */
+const STEPS_A_TURN = 100_000;
+const KEYS_A_TURN = 4_096;
+
+interface Compiled {
+  readonly run: LuaFunction;
+  /** It says so itself. */
+  readonly writesNothing: boolean;
+}
+
+export class ScriptRunner implements ScriptEngine {
+  /** Who wants to hear of keys at this node. */
+  watch: KeyWatch | undefined;
+  /** Of the script that runs; undefined while nobody listens. */
+  private events: KeyEvent[] | undefined;
+  private readonly table: ReadonlyMap<string, Command>;
+  private readonly log: ScriptLog;
+  private readonly bounds: Bounds;
+  private readonly interpreter = new Interpreter(randomInt(2 ** 32));
+  private readonly draft = new DraftStore();
+  private nowMs = 0;
+  private isHere: BuiltKeys = () => true;
+  /** By their text. */
+  private readonly compiled = new Map<string, Compiled>();
+  private compiledBytes = 0;
+  /** Items in one reply to a command of the script that runs. */
+  private longestReply = 0;
+  /** Texts of these, by their digests. */
+  private readonly sources = new Map<string, string>();
+  /** Of the request that runs: steps of scripts, and bytes that lists of commands handle. */
+  private left = { steps: 0, bytes: 0 };
+  private host: ScriptHost | undefined;
+  /** Of the script that runs, once it has called KEYS. */
+  private lists: KeyLists | undefined;
+
+  /** @param table the commands that scripts may call */
+  constructor(
+    table: ReadonlyMap<string, Command>,
+    log: ScriptLog,
+    bounds: Bounds = { steps: LIMITS.maxScriptSteps, bytes: LIMITS.maxScriptMemoryBytes },
+  ) {
+    this.table = table;
+    this.log = log;
+    this.bounds = bounds;
+    const { machine } = this.interpreter;
+    const functions = redisLibrary(() => {
+      if (this.host === undefined) throw machine.error('no script is running');
+      return this.host;
+    });
+    this.interpreter.setGlobal('redis', library(machine, functions, REDIS_CONSTANTS));
+  }
+
+  begin(read: ReadKey, nowMs: number, isHere: BuiltKeys = () => true, knowsCollections = false): void {
+    this.nowMs = nowMs;
+    this.isHere = isHere;
+    this.draft.begin(read, nowMs, knowsCollections);
+  }
+
+  run(script: Script, keys: readonly KeyRequest[]): ScriptAnswer {
+    const events = this.watch?.wantsEvents === true ? [] : undefined;
+    this.events = events;
+    this.lists = undefined;
+    const answer = this.unlessWanting(this.answerTo(script, keys));
+    return events === undefined ? answer : { ...answer, events };
+  }
+
+  /** What a script has made of lists of keys that were not there does not count. */
+  private unlessWanting(answer: ScriptAnswer): ScriptAnswer {
+    const told = this.lists?.told;
+    this.lists = undefined;
+    return told === undefined ? answer : { told, isStopped: true };
+  }
+
+  private answerTo({ program, readsOnly }: Script, keys: readonly KeyRequest[]): ScriptAnswer {
+    try {
+      this.left = { steps: this.bounds.steps, bytes: LIMITS.maxScriptMemoryBytes };
+      const batch = decodeBatch(program);
+      return batch === undefined ? this.runOne({ program, readsOnly }, keys) : this.runAll(batch, readsOnly, keys);
+    } catch (error) {
+      return this.stoppedBy(error);
+    }
+  }
+
+  private stoppedBy(error: unknown): ScriptAnswer {
+    if (error instanceof MalformedBytes) return stopped(`the script cannot be read: ${error.message}`);
+    if (error instanceof AnswerTooLong)
+      return stopped(`the script answers more than ${LIMITS.maxTransactionBytes} bytes`);
+    if (error instanceof Stopped) {
+      return this.items >= MANY_ITEMS
+        ? { told: TOO_MUCH_AT_ONCE, isStopped: true }
+        : stopped(`the script takes too much ${error.why} and was stopped`);
+    }
+    if (error instanceof KeyNeeded) throw error;
+    if (error instanceof RangeError) return stopped('the script takes too much memory and was stopped');
+    // A defect, which is no reason to end: the same script would end the next node as well.
+    this.log.error(errorFields(error), 'a script failed');
+    return stopped('the script has come to a defect of the server');
+  }
+
+  /** How much of what is stored the script goes through, as far as that is known. */
+  private get items(): number {
+    return Math.min(Math.max(this.draft.foundKeys, this.longestReply), LIMITS.maxLongScriptKeys);
+  }
+
+  beginLong({ script, requests }: ScriptedTransaction, read: ReadKey, nowMs: number, isHere?: BuiltKeys): LongScript {
+    const { watch } = this;
+    const own = new ScriptRunner(this.table, this.log, this.bounds);
+    const { draft } = own;
+    own.begin(read, nowMs, isHere, true);
+    own.events = watch?.wantsEvents === true ? [] : undefined;
+    draft.keepLittle();
+    let effects: ReturnType<LongScript['effects']> = { unchanged: [], requests: [] };
+    const turns = (function* (): Generator<undefined, ScriptAnswer> {
+      const answer = own.unlessWanting(yield* own.inTurns(script, requests));
+      if (answer.isStopped) return answer;
+      effects = { requests: yield* draft.changesInTurns(KEYS_A_TURN), unchanged: draft.dependedOn };
+      return fitsAnEntry(effects) ? answer : stopped('the script changes too many keys');
+    })();
+    const hear = (key: Uint8Array | undefined): void =>
+      void (long.isOvertaken ||= key === undefined || draft.hasSeen(key));
+    const long = {
+      isOvertaken: false,
+      effects: () => effects,
+      end: () => unwatch?.(),
+      step: () => (watch === undefined ? stopped('this node runs no long scripts') : turns.next().value),
+    };
+    const unwatch = watch?.watchAll({ takers: 0, onChanged: (key) => void hear(key) });
+    return long;
+  }
+
+  /** It may take more for each item that it goes through, so that a loop without end is stopped all the same. */
+  private *inTurns({ program, readsOnly }: Script, keys: readonly KeyRequest[]): Generator<undefined, ScriptAnswer> {
+    const published: PublishedMessage[] = [];
+    let [steps, bytes] = [this.bounds.steps, this.bounds.bytes];
+    let reply: string;
+    try {
+      const decoded = decodeProgram(program.subarray(1));
+      if ('commands' in decoded) throw new MalformedBytes('commands do not run in turns');
+      const source = textOf(decoded.text);
+      try {
+        const { run, host } = this.prepare(decoded, source, readsOnly, keys, published);
+        const turns = this.interpreter.runInTurns(run, this.bounds, STEPS_A_TURN);
+        let turn = turns.next();
+        for (; turn.done !== true; turn = turns.next()) {
+          [steps, bytes] = [steps - turn.value.steps, bytes - turn.value.bytes];
+          if (steps + this.items * ITEM_STEPS < 0) throw new Stopped('time');
+          if (bytes + this.items * ITEM_BYTES < 0) throw new Stopped('memory');
+          yield;
+        }
+        reply = luaReply(turn.value, decoded.protocol, host.protocol);
+      } catch (error) {
+        reply = this.errorReply(error, source);
+      }
+    } catch (error) {
+      return this.stoppedBy(error);
+    }
+    return { told: withMessages(Buffer.from(reply, 'latin1'), published), events: this.events ?? [], isStopped: false };
+  }
+
+  /** @param source of a script that has come without it */
+  private runOne({ program, readsOnly }: Script, keys: readonly KeyRequest[], source?: string): ScriptAnswer {
+    this.draft.nextScript();
+    const decoded = decodeProgram(program);
+    if ('commands' in decoded) return this.repliesTo(decoded, readsOnly, keys);
+    const published: PublishedMessage[] = [];
+    const reply = this.replyOf(decoded, source ?? textOf(decoded.text), readsOnly, keys, published);
+    return { told: withMessages(Buffer.from(reply, 'latin1'), published), isStopped: false };
+  }
+
+  /** Together they have the bounds of one. */
+  private runAll(batch: readonly BatchedProgram[], allRead: boolean, keys: readonly KeyRequest[]): ScriptAnswer {
+    const all: Uint8Array[] = [];
+    let bytes = 0;
+    for (const { program, readsOnly, digest, places } of batch) {
+      const source = this.sources.get(digest);
+      if (source === undefined && digest !== '') return stopped('the text of a script is not known here');
+      const own = places.map((place) => keys[place]).filter((key) => key !== undefined);
+      const answer = this.unlessWanting(this.runOne({ program, readsOnly: readsOnly || allRead }, own, source));
+      bytes += answer.told.length;
+      if (answer.isStopped || bytes > LIMITS.maxTransactionBytes) return stopped('the scripts are too much together');
+      all.push(answer.told);
+    }
+    return { told: encodeAllTold(all), isStopped: false };
+  }
+
+  faultOf(text: Uint8Array): string | undefined {
+    try {
+      this.functionOf(textOf(text));
+      return undefined;
+    } catch (error) {
+      if (error instanceof CompileError) return compileErrorText(error);
+      if (error instanceof CommandError) return error.message;
+      throw error;
+    }
+  }
+
+  get seen(): readonly SeenKey[] {
+    return this.draft.seen;
+  }
+
+  changes(): readonly KeyRequest[] {
+    return this.draft.changes();
+  }
+
+  private repliesTo(list: CommandList, isReadOnly: boolean, keys: readonly KeyRequest[]): ScriptAnswer {
+    const { table, draft, nowMs, events } = this;
+    const names = new Set(keys.map(({ key }) => textOf(key)));
+    // It can be done in turns instead, and so gives up early.
+    const { commands, watched } = list;
+    const hasOtherWay = commands.length === 1 && watched.length === 0 && hasWayInTurns(table, commands[0] ?? []);
+    const weight = hasOtherWay ? EARLY : 1;
+    const onBytes = (bytes: number, fields: number): void => {
+      this.left.bytes -= weight * (bytes + fields * FIELD_BYTES);
+      if (this.left.bytes < 0) throw new DcacheError('VALUE_TOO_LARGE', 'the commands handle too much at a time');
+    };
+    const onPause = hasOtherWay ? (): void => onBytes(0, ITEMS_A_PIECE) : undefined;
+    return runCommands(
+      { table, draft, keys: names, isReadOnly, refusesLarge: true, nowMs, onBytes, onPause, events },
+      list,
+      this.watch,
+    );
+  }
+
+  private replyOf(
+    program: Program,
+    source: string,
+    readsOnly: boolean,
+    keys: readonly KeyRequest[],
+    messages: PublishedMessage[],
+  ): string {
+    const { interpreter } = this;
+    try {
+      const { run, host } = this.prepare(program, source, readsOnly, keys, messages);
+      try {
+        return luaReply(
+          interpreter.run(run, { steps: this.left.steps, bytes: this.bounds.bytes }),
+          program.protocol,
+          host.protocol,
+        );
+      } finally {
+        this.left.steps = interpreter.machine.stepsLeft;
+      }
+    } catch (error) {
+      return this.errorReply(error, source);
+    }
+  }
+
+  /** Gives a script its keys, its arguments and its commands. @throws CompileError, CommandError */
+  private prepare(
+    { args, mayPublish, scope }: Program,
+    source: string,
+    readsOnly: boolean,
+    keys: readonly KeyRequest[],
+    messages: PublishedMessage[],
+  ): { readonly run: LuaFunction; readonly host: ScriptHost } {
+    const { table, draft, nowMs, interpreter, isHere, events } = this;
+    const { run, writesNothing } = this.functionOf(source);
+    const declared = keys.slice(0, scope?.declared).map(({ key }) => key);
+    const texts = declared.map(textOf);
+    const within: CommandsWithin = {
+      table,
+      draft,
+      nowMs,
+      events,
+      keys: new Set(texts),
+      isReadOnly: readsOnly || writesNothing,
+      scope: scope && {
+        database: scope.database,
+        isCluster: scope.isCluster,
+        prefixes: scope.prefixes,
+        isHere,
+        lists: () => (this.lists ??= new KeyLists(scope, draft)),
+      },
+      published: mayPublish === true ? messages : undefined,
+      onBytes: (bytes, fields) => interpreter.machine.step(bytes / BYTES_A_STEP + fields * FIELD_STEPS),
+    };
+    const command = (words: readonly Buffer[]): Reply => {
+      const answer = commandWithin(within, words);
+      const reply = isLarge(answer) ? answer.whole() : answer;
+      this.longestReply = Math.max(this.longestReply, lengthOf(reply));
+      return reply;
+    };
+    this.longestReply = 0;
+    this.host = { protocol: 2, log: this.log, command };
+    interpreter.setGlobal(
+      'KEYS',
+      new LuaTable(declared.map((key, i) => texts[i]?.slice(key.length - nameOf(key).length))),
+    );
+    interpreter.setGlobal('ARGV', new LuaTable(args.map(textOf)));
+    return { run, host: this.host };
+  }
+
+  private errorReply(error: unknown, source: string): string {
+    if (error instanceof CommandError) return errorText(error.message);
+    if (error instanceof CompileError) return errorText(compileErrorText(error));
+    if (!(error instanceof LuaError)) throw error;
+    return errorText(
+      `${messageOf(error.value, this.interpreter)} script: ${digestOf(source)}, on @user_script:${error.line}.`,
+    );
+  }
+
+  /** @throws CompileError, CommandError */
+  private functionOf(source: string): Compiled {
+    const { compiled } = this;
+    const known = compiled.get(source);
+    if (known !== undefined) {
+      // To the end: the first one is the one that was not used for longest.
+      compiled.delete(source);
+      compiled.set(source, known);
+      return known;
+    }
+    const most = LIMITS.maxScriptBytes;
+    if (source.length > most) {
+      throw new CommandError(`ERR the script has ${source.length} bytes, at most ${most} are allowed`);
+    }
+    const made = { writesNothing: writesNothing(source), run: this.interpreter.compile(source) };
+    compiled.set(source, made);
+    this.sources.set(digestOf(source), source);
+    this.compiledBytes += source.length;
+    for (const [oldest] of compiled) {
+      if (this.compiledBytes <= MOST_COMPILED_BYTES) break;
+      compiled.delete(oldest);
+      this.sources.delete(digestOf(oldest));
+      this.compiledBytes -= oldest.length;
+    }
+    return made;
+  }
+}
+
+/** As collections/one-by-one.ts and removal-in-steps.ts have. */
+function hasWayInTurns(table: ReadonlyMap<string, Command>, words: readonly Uint8Array[]): boolean {
+  const command = table.get(textOf(words[0] ?? EMPTY_BYTES));
+  if (command?.inSteps === undefined) return goesOneByOne(command);
+  try {
+    return command.inSteps.suits(words.slice(1).map((word) => Buffer.from(word)));
+  } catch (error) {
+    // The command will say what is wrong with its words.
+    if (error instanceof CommandError) return false;
+    throw error;
+  }
+}
+
+function lengthOf(reply: Reply): number {
+  if (typeof reply !== 'object' || reply === null || reply instanceof Uint8Array) return 0;
+  if (!('type' in reply)) return reply.length;
+  return 'items' in reply ? reply.items.length : 'entries' in reply ? reply.entries.length : 0;
+}
+
+function fitsAnEntry({ unchanged, requests }: ReturnType<LongScript['effects']>): boolean {
+  const bytes = requests.reduce(
+    (sum, each) => sum + requestBytes(each),
+    unchanged.reduce((sum, { key }) => sum + key.length, 0),
+  );
+  return Math.max(unchanged.length, requests.length) <= LIMITS.maxLongScriptKeys && bytes <= LIMITS.maxHashChangeBytes;
+}
+
+function digestOf(source: string): string {
+  return createHash('sha1').update(source, 'latin1').digest('hex');
+}
+
+function stopped(why: string): ScriptAnswer {
+  return { told: Buffer.from(errorText(`ERR ${why}; nothing is done`), 'latin1'), isStopped: true };
+}
+
+function compileErrorText({ message }: CompileError): string {
+  return `ERR Error compiling script (new function): ${message}`;
+}
+
+function messageOf(value: Value, { machine }: Interpreter): string {
+  const told = value instanceof LuaTable ? value.get('err') : undefined;
+  return typeof told === 'string' ? told : `ERR ${machine.textOf(value)}`;
+}
+
+/** Those of Redis. Only the first changes anything here. */
+const FLAGS = new Set(['no-writes', 'allow-oom', 'allow-stale', 'no-cluster', 'allow-cross-slot-keys']);
+
+/**
+ * The first line of a script, where it may say what it is: `#!lua flags=no-writes`.
+ *
+ * Whether the script says that it writes nothing. @throws CommandError
+ */
+function writesNothing(text: string): boolean {
+  if (!text.startsWith('#!')) return false;
+  const [line = ''] = text.split('\n', 1);
+  if (line === text) throw new CommandError('ERR Invalid script shebang');
+  const [engine, ...options] = line.trim().split(/ +/);
+  if (engine !== '#!lua') throw new CommandError(`ERR Unexpected engine in script shebang: ${engine}`);
+  const flags: string[] = [];
+  for (const option of options) {
+    if (!option.startsWith('flags=')) throw new CommandError(`ERR Unknown lua shebang option: ${option}`);
+    flags.push(
+      ...option
+        .slice('flags='.length)
+        .split(',')
+        .filter((flag) => flag !== ''),
+    );
+  }
+  const unknown = flags.find((flag) => !FLAGS.has(flag));
+  if (unknown !== undefined) throw new CommandError(`ERR Unexpected flag in script shebang: ${unknown}`);
+  return flags.includes('no-writes');
+}

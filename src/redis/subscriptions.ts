@@ -1,0 +1,91 @@
+/** What one connection listens to, and how it is told. */
+import { toLatin1 } from '../base/bytes.js';
+import type { Visitor } from '../service/access.js';
+import type { Message, Subject, Subscriber } from '../links/pubsub/channels.js';
+import type { PubSub } from '../links/pubsub/pubsub.js';
+import { mayUseChannel } from '../links/pubsub/rights.js';
+import { type Protocol, type Reply, writtenReply } from './replies.js';
+
+/** Redis' words for each kind. */
+const WORDS = {
+  channel: { begun: 'subscribe', ended: 'unsubscribe', message: 'message' },
+  pattern: { begun: 'psubscribe', ended: 'punsubscribe', message: 'pmessage' },
+  shard: { begun: 'ssubscribe', ended: 'sunsubscribe', message: 'smessage' },
+} as const satisfies Record<Subject, unknown>;
+
+export interface SubscriptionsParts {
+  readonly pubSub: PubSub;
+  readonly visitor: Visitor;
+  readonly protocol: () => Protocol;
+  /** Sends what was not asked for. */
+  readonly push: (bytes: Uint8Array) => void;
+}
+
+export class Subscriptions implements Subscriber {
+  private readonly parts: SubscriptionsParts;
+  /** By their text. */
+  private readonly names: Readonly<Record<Subject, Map<string, Uint8Array>>> = {
+    channel: new Map(),
+    pattern: new Map(),
+    shard: new Map(),
+  };
+
+  constructor(parts: SubscriptionsParts) {
+    this.parts = parts;
+  }
+
+  count(subject: Subject): number {
+    return this.names[subject].size;
+  }
+
+  get isEmpty(): boolean {
+    return this.count('channel') + this.count('pattern') + this.count('shard') === 0;
+  }
+
+  /** Resolves when it hears what is published at any node. */
+  async add(subject: Subject, names: readonly Uint8Array[]): Promise<Reply> {
+    const told = names.map((name) => {
+      this.names[subject].set(toLatin1(name), name);
+      return this.tellOf(subject, WORDS[subject].begun, name);
+    });
+    await this.parts.pubSub.subscribe(subject, names, this);
+    return { type: 'several', replies: told };
+  }
+
+  /** @param names none: all */
+  remove(subject: Subject, names: readonly Uint8Array[]): Reply {
+    const known = this.names[subject];
+    const { ended } = WORDS[subject];
+    const gone = names.length > 0 ? names : [...known.values()];
+    if (gone.length === 0) return this.tellOf(subject, ended, null);
+    this.parts.pubSub.unsubscribe(subject, gone, this);
+    const replies = gone.map((name) => {
+      known.delete(toLatin1(name));
+      return this.tellOf(subject, ended, name);
+    });
+    return { type: 'several', replies };
+  }
+
+  removeAll(): void {
+    for (const subject of ['channel', 'pattern', 'shard'] as const) this.remove(subject, []);
+  }
+
+  onMessage(message: Message, pattern: Uint8Array | undefined): void {
+    const { visitor, push, protocol } = this.parts;
+    // Users change while connections stand.
+    if (!mayUseChannel(visitor, message.channel)) return;
+    const version = protocol();
+    const name = pattern === undefined ? version : `${version} ${toLatin1(pattern)}`;
+    push(message.inForm(name, () => writtenReply(replyOf(message, pattern), version)));
+  }
+
+  private tellOf(subject: Subject, word: string, name: Uint8Array | null): Reply {
+    const total = subject === 'shard' ? this.count('shard') : this.count('channel') + this.count('pattern');
+    return { type: 'push', items: [word, name, total] };
+  }
+}
+
+function replyOf({ isSharded, channel, data }: Message, pattern: Uint8Array | undefined): Reply {
+  if (pattern !== undefined) return { type: 'push', items: [WORDS.pattern.message, pattern, channel, data] };
+  return { type: 'push', items: [WORDS[isSharded ? 'shard' : 'channel'].message, channel, data] };
+}

@@ -1,0 +1,116 @@
+/** What CLIENT has for clients that cache what they read: TRACKING, CACHING, TRACKINGINFO and GETREDIR. Arguments are those behind that word. */
+import { fromLatin1 } from '../../base/bytes.js';
+import { LIMITS } from '../../base/limits.js';
+import { arg, CommandError, integer, syntaxError, word } from '../command.js';
+import type { RedisClient } from '../redis-client.js';
+import { OK, type Reply } from '../replies.js';
+import { Tracking, type TrackingOptions } from './tracking.js';
+
+/** @param args behind ON */
+export async function beginTracking(client: RedisClient, args: readonly Buffer[]): Promise<Reply> {
+  const { service, pubSub } = client.node;
+  const options = together(trackingOf(client)?.options, optionsIn(client, args));
+  await Promise.all([service.untilDatabases(), service.access.untilKnown()]);
+  if (!service.hasDatabases) {
+    throw new CommandError(
+      'ERR tracking needs release 0.3.0 on all nodes: dcache cluster status names those that are older',
+    );
+  }
+  // It has hung up meanwhile.
+  if (!client.others.has(client)) return OK;
+  const tracking = trackingOf(client) ?? new Tracking(client, options);
+  tracking.change(options);
+  client.tracking = tracking;
+  await pubSub.tracked.add(tracking);
+  return OK;
+}
+
+function trackingOf({ tracking }: RedisClient): Tracking | undefined {
+  return tracking instanceof Tracking ? tracking : undefined;
+}
+
+function optionsIn({ others }: RedisClient, args: readonly Buffer[]): TrackingOptions {
+  const modes = new Set<TrackingOptions['mode']>();
+  const prefixes: string[] = [];
+  let redirect: RedisClient | undefined;
+  let noLoop = false;
+  for (let i = 0; i < args.length; i++) {
+    const option = word(args, i);
+    if (option === 'bcast' || option === 'optin' || option === 'optout') modes.add(option);
+    else if (option === 'noloop') noLoop = true;
+    else if (option === 'prefix') prefixes.push(arg(args, ++i).toString('latin1'));
+    else if (option === 'redirect') {
+      if (redirect !== undefined) throw new CommandError('ERR A client can only redirect to a single other client');
+      const number = integer(arg(args, ++i));
+      redirect = [...others].find(({ id }) => id === number);
+      if (redirect === undefined) throw new CommandError('ERR The client ID you want redirect to does not exist');
+    } else throw syntaxError();
+  }
+  const [mode = 'default'] = modes;
+  if (modes.size > 1) throw new CommandError('ERR BCAST, OPTIN and OPTOUT exclude each other');
+  if (mode !== 'bcast' && prefixes.length > 0)
+    throw new CommandError('ERR PREFIX option requires BCAST mode to be enabled');
+  return { mode, noLoop, redirect, prefixes: mode === 'bcast' && prefixes.length === 0 ? [''] : prefixes };
+}
+
+/** Prefixes are added to those that it has; all else is replaced. */
+function together(before: TrackingOptions | undefined, options: TrackingOptions): TrackingOptions {
+  const modes = new Set([before?.mode ?? options.mode, options.mode]);
+  if (modes.size > 1 && (modes.has('bcast') || !modes.has('default'))) {
+    throw new CommandError("ERR You can't switch between these modes before disabling tracking for this client");
+  }
+  const prefixes = [...new Set([...options.prefixes, ...(before?.prefixes ?? [])])];
+  if (prefixes.length > LIMITS.maxTrackedPrefixes || prefixes.some(({ length }) => length > LIMITS.maxKeyBytes)) {
+    throw new CommandError(`ERR a client has at most ${LIMITS.maxTrackedPrefixes} prefixes, none longer than a key`);
+  }
+  for (const [i, one] of prefixes.entries()) {
+    const other = prefixes.slice(i + 1).find((next) => next.startsWith(one) || one.startsWith(next));
+    if (other !== undefined)
+      throw new CommandError(`ERR Prefix '${one}' overlaps with the prefix '${other}' of this client`);
+  }
+  return { ...options, prefixes };
+}
+
+export function caching(client: RedisClient, args: readonly Buffer[]): Reply {
+  const tracking = trackingOf(client);
+  const answer = word(args, 0);
+  if (answer !== 'yes' && answer !== 'no') throw syntaxError();
+  const mode = answer === 'yes' ? 'optin' : 'optout';
+  if (tracking?.options.mode !== mode) {
+    throw new CommandError(
+      `ERR CLIENT CACHING ${answer.toUpperCase()} is only valid when tracking is enabled in ${mode.toUpperCase()} mode.`,
+    );
+  }
+  tracking.isException = true;
+  return OK;
+}
+
+/** -1: it does not track; 0: it is told itself. */
+export function redirectOf(client: RedisClient): number {
+  const tracking = trackingOf(client);
+  return tracking === undefined ? -1 : (tracking.options.redirect?.id ?? 0);
+}
+
+export function trackingInfo(client: RedisClient): Reply {
+  const tracking = trackingOf(client);
+  return {
+    type: 'map',
+    entries: [
+      ['flags', { type: 'set', items: tracking === undefined ? ['off'] : flagsOf(tracking) }],
+      ['redirect', redirectOf(client)],
+      ['prefixes', tracking?.prefixes.map(fromLatin1) ?? []],
+    ],
+  };
+}
+
+function flagsOf({ options: { mode, noLoop }, isException, isRedirectBroken }: Tracking): readonly string[] {
+  const exception = mode === 'optin' ? 'caching-yes' : 'caching-no';
+  const flags = [
+    'on',
+    mode !== 'default' && mode,
+    isException && exception,
+    noLoop && 'noloop',
+    isRedirectBroken && 'broken_redirect',
+  ];
+  return flags.filter((flag) => flag !== false);
+}

@@ -1,0 +1,232 @@
+/**
+ * MULTI and what goes with it. Commands about keys that are together are one transaction of the store; others, and those for all keys, are
+ * carried out in order, and others may see the middle.
+ */
+import { EMPTY_BYTES } from '../base/bytes.js';
+import { DcacheError } from '../base/errors.js';
+import { LIMITS } from '../base/limits.js';
+import { isWrite, type KeyReply, type KeyRequest, type SeenKey } from '../store/requests.js';
+import { NOT_YET } from '../service/by-old-requests.js';
+import { ALL_KEYS, CommandError, crossSlot, NO_KEYS, type Command, type CommandFlag } from './command.js';
+import { carryOutAtOnce } from './commands-at-once.js';
+import { forEachKey } from './many-keys.js';
+import { failureReply } from './outcomes.js';
+import { tellReplies, type Plan } from './plan.js';
+import type { QueuedCommand, RedisClient, Transaction } from './redis-client.js';
+import { OK, releaseRedisReply, type Reply } from './replies.js';
+
+const FLAGS: readonly CommandFlag[] = ['fast', 'loading', 'stale'];
+const NOTHING_DONE: Reply = { type: 'no-array' };
+
+function begin(client: RedisClient): Reply {
+  if (client.transaction !== undefined) throw new CommandError('ERR MULTI calls can not be nested');
+  client.transaction = { queued: [], database: client.database, isBroken: false, bytes: 0 };
+  return OK;
+}
+
+/** What was watched is forgotten in any case. */
+function end(client: RedisClient, command: string): Transaction & { readonly watched: readonly SeenKey[] } {
+  const { transaction, watched } = client;
+  if (transaction === undefined) throw new CommandError(`ERR ${command} without MULTI`);
+  client.transaction = undefined;
+  client.watched = [];
+  return { ...transaction, watched };
+}
+
+/** A command of a transaction: what it asks, or, of one that asks the store nothing, its reply. */
+type Step = { readonly queued: QueuedCommand; readonly plan?: Plan; readonly reply?: Reply };
+
+function stepOf(queued: QueuedCommand): Step {
+  try {
+    return queued.plan === undefined ? { queued } : { queued, plan: queued.plan() };
+  } catch (error) {
+    return { queued, reply: failureReply(error, true) };
+  }
+}
+
+async function execute(client: RedisClient): Promise<Reply> {
+  const { queued, isBroken, watched } = end(client, 'EXEC');
+  if (isBroken) throw new CommandError('EXECABORT Transaction discarded because of previous errors.');
+  const steps = queued.map(stepOf);
+  const requests = steps.flatMap(({ plan }) => plan?.requests ?? []);
+  const isAboutKeys = queued.every(({ plan, keys, isOfConnection }) => (plan ?? keys) !== undefined || isOfConnection);
+  const { service } = client.node;
+  const keys = [...[...watched, ...requests].map(({ key }) => key), ...queued.flatMap((each) => each.keys ?? [])];
+  const areTogether = service.areTogether(keys);
+  const [first] = requests;
+  if (service.hasTransactions && isAboutKeys && areTogether && keys.length > 0) {
+    // Many clients send every pipeline as a transaction, however long it is.
+    if (steps.some(decidesByWhatIsThere)) {
+      if (watched.length > 0 || queued.length > 1) {
+        return (await whereKeysAre(client, steps, keys, watched)) ?? inOrder(queued);
+      }
+    } else if (first !== undefined && (watched.length > 0 || requests.length > 1)) {
+      const done = await atOnce(client, steps, { type: 'transaction', key: first.key, unchanged: watched, requests });
+      return done ?? inOrder(queued);
+    }
+  }
+  if (watched.length > 0) {
+    // What is seen unchanged now may be changed before the first write.
+    const changes = !isAboutKeys || queued.some((each) => each.isWrite);
+    if (changes && !service.hasTransactions) throw new CommandError(`ERR ${NOT_YET}`);
+    if (changes) throw areTogether ? onlyKeys() : crossSlot(client.node.owners);
+    if (!(await areUnchanged(client, watched))) return NOTHING_DONE;
+  }
+  return inOrder(queued);
+}
+
+function decidesByWhatIsThere({ queued, plan }: Step): boolean {
+  return queued.keys !== undefined || (plan?.atOnce?.unchanged.length ?? 0) > 0;
+}
+
+/** As `atOnce`, for commands of which some decide by what they read. */
+async function whereKeysAre(
+  client: RedisClient,
+  steps: readonly Step[],
+  keys: readonly Uint8Array[],
+  watched: readonly SeenKey[],
+): Promise<Reply | undefined> {
+  const isAsked = ({ queued, reply }: Step): boolean => !queued.isOfConnection && reply === undefined;
+  const commands = steps.filter(isAsked).map(({ queued }) => queued.words);
+  const readsOnly = !steps.some(({ queued }) => queued.isWrite);
+  const list = { watched, commands, readsOnly };
+  const answer = await client.requests.alone((ask) => carryOutAtOnce(client, ask, keys, list));
+  if (answer === 'changed') return NOTHING_DONE;
+  if (answer === 'tooLarge') {
+    if (watched.length === 0) return undefined;
+    const most = LIMITS.maxTransactionBytes;
+    throw new CommandError(`ERR the transaction is about values of more than ${most} bytes; nothing is done`);
+  }
+  if ('refused' in answer) return { type: 'written', bytes: answer.refused };
+  const replies = answer.values();
+  const told: Reply[] = [];
+  for (const step of steps) {
+    if (isAsked(step)) told.push({ type: 'written', bytes: replies.next().value ?? EMPTY_BYTES });
+    else told.push(step.reply ?? (await step.queued.run()));
+  }
+  return told;
+}
+
+function onlyKeys(): CommandError {
+  return new CommandError('ERR after WATCH a transaction can have commands for single keys only; nothing is done');
+}
+
+/** Undefined: it is too large for one step, nothing is done, and nobody has asked for more than one behind the other. */
+async function atOnce(
+  client: RedisClient,
+  steps: readonly Step[],
+  request: { type: 'transaction'; key: Uint8Array; unchanged: readonly SeenKey[]; requests: readonly KeyRequest[] },
+): Promise<Reply | undefined> {
+  const isMere = request.unchanged.length === 0;
+  if (isMere && request.requests.length > LIMITS.maxTransactionRequests) return undefined;
+  let replies: readonly KeyReply[] | null;
+  try {
+    const answer = await client.requests.execute(request);
+    replies = answer.type === 'transaction' ? answer.replies : null;
+  } catch (error) {
+    if (isMere && error instanceof DcacheError && error.code === 'VALUE_TOO_LARGE') return undefined;
+    return failureReply(error, request.requests.some(isWrite));
+  }
+  if (replies === null) return NOTHING_DONE;
+  const told: Reply[] = [];
+  let place = 0;
+  for (const { queued, plan, reply } of steps) {
+    if (plan === undefined) told.push(reply ?? (await queued.run()));
+    else told.push(tell(plan, replies.slice(place, (place += plan.requests.length))));
+  }
+  return told;
+}
+
+function tell(plan: Plan, replies: readonly KeyReply[]): Reply {
+  try {
+    return tellReplies(plan, replies);
+  } catch (error) {
+    return failureReply(error, true);
+  }
+}
+
+/** As outside of a transaction: the store keeps the order of each key, and others go side by side. */
+async function inOrder(queued: readonly QueuedCommand[]): Promise<Reply> {
+  const replies: Reply[] = [];
+  try {
+    for (let from = 0; from < queued.length;) {
+      let end = from + 1;
+      if (queued[from]?.goesAlone === false) while (queued[end]?.goesAlone === false) end++;
+      const together = await forEachKey(queued.slice(from, end), ({ run }) => run(), releaseRedisReply);
+      for (const reply of together) replies.push(reply);
+      from = end;
+    }
+  } catch (error) {
+    // A command that fails is a reply; what comes here is a defect.
+    replies.forEach(releaseRedisReply);
+    throw error;
+  }
+  return replies;
+}
+
+async function see(client: RedisClient, key: Uint8Array): Promise<SeenKey> {
+  const answer = await client.requests.execute({ type: 'inspect', key });
+  if (answer.type !== 'inspect') throw new DcacheError('INTERNAL', `an inspect was answered by ${answer.type}`);
+  return { key, version: answer.version, expiresAtMs: answer.expiresAtMs };
+}
+
+async function areUnchanged(client: RedisClient, watched: readonly SeenKey[]): Promise<boolean> {
+  const now = await forEachKey(watched, ({ key }) => see(client, key));
+  return now.every(({ version, expiresAtMs }, i) => {
+    return version === watched[i]?.version && expiresAtMs === watched[i]?.expiresAtMs;
+  });
+}
+
+async function watch(client: RedisClient, keys: readonly Buffer[]): Promise<Reply> {
+  if (client.transaction !== undefined) throw new CommandError('ERR WATCH inside MULTI is not allowed');
+  const known = new Set(client.watched.map(({ key }) => Buffer.from(key).toString('latin1')));
+  const added = keys.filter((key) => !known.has(key.toString('latin1')));
+  client.watched = [...client.watched, ...(await forEachKey(added, (key) => see(client, key)))];
+  return OK;
+}
+
+export const TRANSACTION_COMMANDS: readonly Command[] = [
+  {
+    ...{ name: 'multi', arity: 1, flags: FLAGS, keys: NO_KEYS, group: 'transactions', since: '1.2.0', usage: '' },
+    summary: 'Keeps the commands that follow until EXEC',
+    run: begin,
+  },
+  {
+    ...{ name: 'exec', arity: 1, flags: [], keys: NO_KEYS, group: 'transactions', since: '1.2.0', usage: '' },
+    summary:
+      'Carries them out: all at once for keys of one slot, in raft mode for all keys; else in order, and others may see the middle',
+    goesAlone: true,
+    run: async (client) => {
+      client.isExecuting = true;
+      try {
+        return await execute(client);
+      } finally {
+        client.isExecuting = false;
+      }
+    },
+  },
+  {
+    ...{ name: 'discard', arity: 1, flags: FLAGS, keys: NO_KEYS, group: 'transactions', since: '2.0.0', usage: '' },
+    summary: 'Forgets them',
+    run: (client) => {
+      end(client, 'DISCARD');
+      return OK;
+    },
+  },
+  {
+    ...{ name: 'watch', arity: -2, flags: FLAGS, keys: ALL_KEYS, group: 'transactions', since: '2.2.0' },
+    usage: 'key [key ...]',
+    summary: 'Lets EXEC do nothing if one of the keys changes before it, its time to live included',
+    // What is read behind it has to be what is watched, or newer.
+    goesAlone: true,
+    run: watch,
+  },
+  {
+    ...{ name: 'unwatch', arity: 1, flags: FLAGS, keys: NO_KEYS, group: 'transactions', since: '2.2.0', usage: '' },
+    summary: 'Forgets what is watched',
+    run: (client) => {
+      client.watched = [];
+      return OK;
+    },
+  },
+];

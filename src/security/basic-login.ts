@@ -1,0 +1,33 @@
+/** A user and a password as HTTP has them, in the header `authorization` (RFC 7617). gRPC has headers, too. */
+import { DcacheError } from '../base/errors.js';
+import { DEFAULT_USER } from '../cluster/users.js';
+import { Visitor, type Access, type Identity } from '../service/access.js';
+
+export interface BasicCall {
+  readonly authorization: string | undefined;
+  readonly identity: Identity;
+  /** Address of the caller. */
+  readonly from: string;
+}
+
+/** Throws, or rejects with, NOT_AUTHENTICATED. At once where no password came along. */
+export function visitorWith(access: Access, { authorization, identity, from }: BasicCall): Visitor | Promise<Visitor> {
+  const visitor = new Visitor(access, { identity, from });
+  if (authorization === undefined) return visitor;
+  const named = readBasic(authorization);
+  if (named !== undefined) return visitor.logIn(named.name, named.password).then(() => visitor);
+  // While nobody is asked who he is, what he says does not matter.
+  if (access.isOpen) return visitor;
+  throw new DcacheError('NOT_AUTHENTICATED', 'the header authorization is not Basic, with user:password in base64');
+}
+
+/** Undefined for another scheme. */
+function readBasic(authorization: string): { readonly name: string; readonly password: string } | undefined {
+  const word = /^Basic +([A-Za-z0-9+/=_-]+)$/i.exec(authorization.trim())?.[1];
+  if (word === undefined) return undefined;
+  const text = Buffer.from(word, 'base64').toString();
+  const end = text.indexOf(':');
+  return end < 0
+    ? { name: DEFAULT_USER, password: text }
+    : { name: text.slice(0, end) || DEFAULT_USER, password: text.slice(end + 1) };
+}

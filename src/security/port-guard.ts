@@ -1,0 +1,177 @@
+/**
+ * Who may connect to a port, and what is known of them. Plain connections and TLS come to the same port: the first byte tells them apart, so a
+ * cluster can change from one to the other node by node.
+ *
+ * Whoever shows a certificate or knows the cluster secret has proven it when the port hears of the connection.
+ */
+import { constants } from 'node:crypto';
+import { Socket } from 'node:net';
+import {
+  createServer,
+  type DetailedPeerCertificate,
+  type SecureContextOptions,
+  type Server,
+  type TLSSocket,
+} from 'node:tls';
+import type { Logger } from '../base/log.js';
+import { ANYBODY, STRANGER, type Identity } from '../service/access.js';
+import { whyNotTrusted } from './certificate-flaws.js';
+import { FAST_CURVES } from './dialer.js';
+import { SECRET_NAME } from './cluster-secret.js';
+
+/** Has proven it. */
+const NODE: Identity = { node: 'proven', certificateName: undefined };
+
+export type OnConnection = (socket: Socket, identity: Identity) => void;
+
+export interface PortGuard {
+  /** What to do with a socket that has just been accepted. */
+  watch(onConnection: OnConnection): (socket: Socket) => void;
+}
+
+export const OPEN_PORT: PortGuard = {
+  watch: (onConnection) => (socket) => onConnection(socket, ANYBODY),
+};
+
+export interface GuardOptions {
+  /** What the port shows and checks now; asked again by `renew`. */
+  readonly context: () => SecureContextOptions;
+  /** The key of the nodes, if they have one. */
+  readonly secret: Buffer | undefined;
+  /** Whether a certificate that is valid here is one of a node. */
+  readonly isNodeCertificate: (certificate: DetailedPeerCertificate) => boolean;
+  /** What plain connections are taken for; undefined: they are refused. */
+  readonly plain: Identity | undefined;
+  /** Whether only nodes have business here. */
+  readonly onlyNodes: boolean;
+  /** What the port speaks, as TLS calls it (ALPN); none if it has no name for it. */
+  readonly protocols: readonly string[];
+  /** Told to a plain connection before it is closed, if its protocol has words for it. */
+  readonly refusal: string;
+  readonly logger: Logger;
+  /** To be counted. */
+  readonly onRefused: (reason: RefusedFor) => void;
+}
+
+export type RefusedFor = 'plain' | 'handshake' | 'certificate' | 'not-a-node';
+
+const TLS_HANDSHAKE = 0x16;
+const HANDSHAKE_MS = 10_000;
+const MAX_TOLD = 1_000;
+/** What belongs to a key of 32 bytes in TLS 1.3. With others, a connection could name the key and then do without it. */
+const CIPHERS =
+  'TLS_AES_128_GCM_SHA256:TLS_CHACHA20_POLY1305_SHA256:ECDHE-ECDSA-AES128-GCM-SHA256:ECDHE-RSA-AES128-GCM-SHA256:ECDHE-ECDSA-AES256-GCM-SHA384:ECDHE-RSA-AES256-GCM-SHA384:ECDHE-ECDSA-CHACHA20-POLY1305:ECDHE-RSA-CHACHA20-POLY1305';
+
+const ALWAYS: SecureContextOptions = {
+  ciphers: CIPHERS,
+  ecdhCurve: FAST_CURVES,
+  // Without tickets, a session that is "used again" is one that was begun with the key of the nodes.
+  secureOptions: constants.SSL_OP_NO_TICKET,
+};
+
+export class TlsPortGuard implements PortGuard {
+  private readonly options: GuardOptions;
+  private readonly server: Server;
+  private onConnection: OnConnection = (socket) => void socket.destroy();
+  /** Told in the log, by reason and host: once, as long as it is remembered. */
+  private readonly told = new Set<string>();
+
+  constructor(options: GuardOptions) {
+    this.options = options;
+    const { secret, protocols } = options;
+    const context = options.context();
+    this.server = createServer({
+      ...context,
+      ...ALWAYS,
+      requestCert: context.ca !== undefined,
+      rejectUnauthorized: false,
+      handshakeTimeout: HANDSHAKE_MS,
+      ...(protocols.length === 0 ? {} : { ALPNProtocols: [...protocols] }),
+      ...(secret === undefined
+        ? {}
+        : { pskCallback: (_: unknown, name: string) => (name === SECRET_NAME ? secret : null) }),
+    });
+    this.server.on('secureConnection', (socket) => this.onSecure(socket));
+    this.server.on('tlsClientError', (error, socket) => {
+      const below = socketBelow(socket);
+      this.refuse('handshake', below, `it has ended the handshake (${error.message})`);
+      // Where a port lets one end speak on when the other has ended, TLS leaves the socket open.
+      below.destroy();
+    });
+  }
+
+  /** The certificates have changed. Connections that stand go on. */
+  renew(): void {
+    this.server.setSecureContext({ ...this.options.context(), ...ALWAYS });
+  }
+
+  watch(onConnection: OnConnection): (socket: Socket) => void {
+    this.onConnection = onConnection;
+    return (socket) => {
+      void socket.remoteAddress; // asked for now, it is known afterwards too
+      socket.on('error', () => socket.destroy());
+      // A client may connect for later, and say nothing yet.
+      const timer = setTimeout(() => {
+        socket.off('data', onFirst);
+        this.onPlain(socket);
+      }, HANDSHAKE_MS).unref();
+      const onFirst = (bytes: Buffer): void => {
+        clearTimeout(timer);
+        socket.pause();
+        socket.unshift(bytes);
+        if (bytes[0] === TLS_HANDSHAKE) this.server.emit('connection', socket);
+        else this.onPlain(socket);
+        process.nextTick(() => socket.resume());
+      };
+      socket.once('data', onFirst);
+      socket.once('close', () => clearTimeout(timer));
+    };
+  }
+
+  private onPlain(socket: Socket): void {
+    const { plain, refusal } = this.options;
+    if (plain !== undefined) return this.onConnection(socket, plain);
+    this.refuse('plain', socket, 'it does not speak TLS');
+    socket.end(refusal);
+  }
+
+  private onSecure(socket: TLSSocket): void {
+    const identity = this.identityOf(socket);
+    if (identity === undefined) {
+      const { subject } = socket.getPeerCertificate();
+      const error: unknown = socket.authorizationError;
+      const why = whyNotTrusted(error) ?? `is not valid (${String(error)})`;
+      this.refuse('certificate', socket, `the certificate of ${[subject.CN].flat()[0] ?? 'somebody'} ${why}`);
+    } else if (this.options.onlyNodes && identity.node === 'no')
+      this.refuse('not-a-node', socket, 'it has not proven to be a node of this cluster');
+    else return this.onConnection(socket, identity);
+    socket.destroy();
+  }
+
+  /** Undefined: what it has shown is not valid. */
+  private identityOf(socket: TLSSocket): Identity | undefined {
+    if (this.options.secret !== undefined && socket.isSessionReused()) return NODE;
+    const certificate = socket.getPeerCertificate(true);
+    if (Object.keys(certificate).length === 0) return STRANGER;
+    if (!socket.authorized) return undefined;
+    const node = this.options.isNodeCertificate(certificate) ? 'proven' : 'no';
+    return { node, certificateName: [certificate.subject.CN].flat()[0] };
+  }
+
+  private refuse(reason: RefusedFor, socket: Socket, why: string): void {
+    this.options.onRefused(reason);
+    const from = socket.remoteAddress ?? 'an unknown address';
+    const key = `${reason} ${from}`;
+    if (this.told.has(key)) return;
+    this.told.add(key);
+    const [oldest] = this.told;
+    if (this.told.size > MAX_TOLD && oldest !== undefined) this.told.delete(oldest);
+    this.options.logger.warn({ from, reason }, `a connection was refused: ${why}`);
+  }
+}
+
+/** That of TLS forgets the address with the connection. Private in Node; without it the log does not know who it was. */
+function socketBelow(socket: TLSSocket): Socket {
+  const below: unknown = Reflect.get(socket, '_parent');
+  return below instanceof Socket ? below : socket;
+}

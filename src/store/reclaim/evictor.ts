@@ -1,0 +1,479 @@
+/**
+ * Makes room under the memory cap by ending values that are still good.
+ *
+ * `lru` is CLOCK over the log: segments are taken in the order of their age; a record that was touched since it was written
+ * moves to the open segment and loses its mark, another one ends (compare Segcache, NSDI 2021). One bit a record, whole
+ * segments come free, and what was read again stays. A value of many records is in use while its first one is touched or young, which is
+ * written anew with each change; segments with more of that than may be moved are passed over. Collections without a time to live stay where they
+ * are as long as any sealed segment has something else (lasting-segments.ts).
+ *
+ * `ttl` looks at some records at a random place of the index and ends the one that expires first, as Redis does; when none of them expires, it
+ * reads the segment with the soonest expiry.
+ *
+ * In ecc mode bytes may be elsewhere, and a stand-in must not end what is newest because that alone is here. Which segment is next is decided
+ * over all of them; if its bytes are elsewhere nothing is ended, `wantedElsewhere` names it, and `evictFrom` empties it once it has been
+ * fetched. A release frees memory at a stand-in only where nobody else is left in its parity shard (`MemoryCap.frees`). Another segment is
+ * emptied all the same, but one at a time: the next segment takes its stripe, and adds no shard. While there is such a stripe, other
+ * partitions have to make room; if they cannot (`isLastResort`), it is the oldest of those that do free something.
+ * A fragment goes without its head, if that is elsewhere: the value then does not exist, and its other parts go when their turn comes.
+ */
+import { LIMITS } from '../../base/limits.js';
+import { avalanche } from '../byte-hash.js';
+import type { Cleaner } from './cleaner.js';
+import type { PartialDeletes } from './expirer.js';
+import { IndexCursor } from '../hash-index.js';
+import { headOver } from '../hashes/bucket-records.js';
+import { LastingSegments } from './lasting-segments.js';
+import { type Location, locationAt, offsetOf, segmentOf, STANDARD_LAYOUT } from '../layout.js';
+import type { LocationCommands } from '../location-commands.js';
+import type { MemoryCap } from './memory-cap.js';
+import type { PartitionStore } from '../partition-store.js';
+import type { Placement } from '../placement.js';
+import {
+  isNumbered,
+  RECORD_BUCKET,
+  RECORD_HASH,
+  RECORD_HASH_HEAD,
+  RECORD_HEAD,
+  RECORD_REMAINS,
+  RecordView,
+} from '../record.js';
+import type { Segment } from '../segment.js';
+import { isColder } from '../segment-table.js';
+import type { Values } from '../values.js';
+
+/** Records that one `ttl` eviction looks at. Redis takes 5 and a pool of 16. */
+const SAMPLES = 16;
+/** Touched records spared in one call before the next one goes all the same: the bound of a pause. */
+const MAX_SPARED_BYTES = 256 * 1024;
+/** Segments that one call passes over, at most: twice as many as the largest value fills. */
+const MAX_PASSED = (2 * LIMITS.maxValueBytes) / STANDARD_LAYOUT.largestBytes;
+/** Bytes that were ended in a segment which is to be passed over. */
+const IN_USE = -1;
+/** The same of one that has nothing left but collections that last. */
+const LASTS = -2;
+/** To find that out counts as ending this part of it, so that budgets bound it too. */
+const LOOKED_THROUGH_SHARE = 1 / 16;
+const LOWEST_TAG = -(2 ** 31);
+const NO_NUMBERS: ReadonlySet<number> = new Set();
+/** A segment of which values have been ended by `ttl` is emptied if they made up at least this part of it. */
+const WORTH_EMPTYING_SHARE = 1 / 8;
+
+export interface EvictorParts {
+  readonly partition: PartitionStore;
+  readonly commands: LocationCommands;
+  readonly cap: MemoryCap;
+  readonly placement: Placement;
+  readonly cleaner: Cleaner;
+  readonly values: Values;
+  readonly partialDeletes: PartialDeletes;
+}
+
+/** How much was moved out of the way in one call, or since a segment was begun. */
+interface Spared {
+  touched: number;
+  headless: number;
+  kept: number;
+  /** Segments that stay as they are, by number; undefined: none does any more. */
+  passed: Set<number> | undefined;
+}
+
+export class Evictor {
+  readonly lasting: LastingSegments;
+  private readonly store: PartitionStore;
+  private readonly commands: LocationCommands;
+  private readonly cap: MemoryCap;
+  private readonly placement: Placement;
+  private readonly cleaner: Cleaner;
+  private readonly values: Values;
+  private readonly partialDeletes: PartialDeletes;
+  private readonly view = new RecordView();
+  private readonly cursor = new IndexCursor();
+  /** The segment that `lru` empties, by number and serial; 0 for none. */
+  private segmentNumber = 0;
+  private segmentSerial = 0;
+  private offset = 0;
+  private evictedTotal = 0;
+  /** Seeds the place of the next sample. */
+  private draws = 0;
+
+  constructor({ partition, commands, cap, placement, cleaner, values, partialDeletes }: EvictorParts) {
+    this.store = partition;
+    this.lasting = new LastingSegments(partition.table);
+    this.commands = commands;
+    this.cap = cap;
+    this.placement = placement;
+    this.cleaner = cleaner;
+    this.values = values;
+    this.partialDeletes = partialDeletes;
+  }
+
+  get position(): readonly number[] {
+    return [this.segmentNumber, this.segmentSerial, this.offset, this.draws];
+  }
+
+  restore(position: readonly number[]): void {
+    [this.segmentNumber = 0, this.segmentSerial = 0, this.offset = 0, this.draws = 0] = position;
+  }
+
+  /** Values ended since the store began. */
+  get evicted(): number {
+    return this.evictedTotal;
+  }
+
+  /**
+   * Ends the next cold value; returns the bytes that are dead now, 0 if there was nothing left to end, or it is elsewhere. Fragments of a
+   * value that is just being written are moved out of the way.
+   * @param isLastResort no other partition of this node has anything to end.
+   * @param mostTouched bytes of touched records that are spared before the next one goes all the same.
+   */
+  evictColdest(isLastResort: boolean, mostTouched = MAX_SPARED_BYTES): number {
+    const spared: Spared = { touched: 0, headless: 0, kept: 0, passed: new Set() };
+    const openedBefore = this.store.table.opened;
+    for (;;) {
+      const segment = this.currentSegment() ?? this.oldest(isLastResort, spared.passed ?? NO_NUMBERS);
+      if (segment === undefined || (spared.passed?.size ?? 0) > MAX_PASSED) {
+        if ((spared.passed?.size ?? 0) === 0) return 0;
+        // All is in use, and something has to go.
+        spared.passed = undefined;
+        continue;
+      }
+      // Under a cap of the node, no more is moved at once than the log has room for (memory-reserve.ts); the next call goes on there.
+      const mostHeadless = this.cap.isLimited ? Infinity : segment.length;
+      // What this call has spared already is not spared again: each round would hold a block until its release is committed.
+      const hasComeRound = this.cap.isOfNode && segment.serial > openedBefore;
+      const bytes = this.endNextIn(segment, spared, hasComeRound ? 0 : mostTouched, mostHeadless);
+      if (bytes === LASTS) return Math.ceil(segment.length * LOOKED_THROUGH_SHARE);
+      if (bytes === IN_USE) {
+        spared.passed?.add(segment.number);
+        this.segmentSerial = 0;
+        continue;
+      }
+      if (bytes > 0 || segment.liveBytes > 0) return bytes;
+      this.finish(segment);
+    }
+  }
+
+  /**
+   * Empties segment `number`, which is here now because it was wanted: ends its values as the policy says, moves the others, releases it.
+   * Returns the bytes that are dead now.
+   */
+  evictFrom(number: number): number {
+    const segment = this.store.table.maybe(number);
+    if (segment?.isCleanable !== true || !this.store.isIntact(segment)) return 0;
+    if (this.cap.policy === 'ttl') return this.endExpiringIn(segment);
+    this.begin(segment);
+    const spared: Spared = { touched: 0, headless: 0, kept: 0, passed: undefined };
+    const mostTouched = Math.min(MAX_SPARED_BYTES, segment.liveBytes / 2);
+    let freed = 0;
+    let bytes;
+    do {
+      bytes = this.endNextIn(segment, spared, mostTouched, Infinity);
+      freed += Math.max(0, bytes);
+    } while (bytes > 0);
+    if (segment.liveBytes === 0) this.finish(segment);
+    else if (bytes === LASTS && freed >= segment.length * WORTH_EMPTYING_SHARE) this.cleaner.empty(number);
+    return freed;
+  }
+
+  /** Number of the segment that values are to be ended in next, if its bytes are elsewhere; 0: it is here, or there is none. */
+  wantedElsewhere(isLastResort: boolean): number {
+    if (this.store.table.droppedCount === 0) return 0;
+    switch (this.cap.policy) {
+      case 'noeviction':
+        return 0;
+      case 'lru': {
+        const next = this.currentSegment() ?? this.nextSealed(isLastResort, NO_NUMBERS);
+        return next === undefined || next.isRaw ? 0 : next.number;
+      }
+      case 'ttl':
+        return this.soonestElsewhere((segment) => this.mayEmpty(segment))?.number ?? 0;
+    }
+  }
+
+  /** Ends a value that expires soon; returns the bytes that are dead now, 0 if no value expires. */
+  evictSoonest(isLastResort: boolean): number {
+    const location = this.sampleSoonest() || this.findSoonest();
+    if (location === 0) return 0;
+    // Its segment is gone from here now: another value is chosen.
+    if (!this.store.isReadable(location)) return this.evictSoonest(isLastResort);
+    this.store.readAt(location, this.view);
+    const elsewhere = isLastResort ? undefined : this.soonestElsewhere();
+    if (elsewhere !== undefined && elsewhere.soonestExpiryMs < this.view.expiresAtMs) return 0;
+    this.evictedTotal++;
+    return this.values.remove(this.store.tagOf(this.view), location, this.view, 'evict');
+  }
+
+  /** The next value of a segment that is being emptied: bytes that are dead now; 0: all is gone, or nothing can be ended now. */
+  private endNextIn(segment: Segment, spared: Spared, mostTouched: number, mostHeadless: number): number {
+    while (segment.liveBytes > 0) {
+      const offset = this.offset;
+      if (offset >= segment.length) {
+        this.lasting.add(segment);
+        this.segmentSerial = 0;
+        return LASTS;
+      }
+      const view = this.view;
+      view.read(segment.bytes, offset);
+      if (!this.store.isRecordAt(segment, offset, view)) {
+        this.segmentSerial = 0;
+        return 0;
+      }
+      this.offset += view.sizeBytes;
+      if (!segment.isLive(offset)) continue;
+      if (this.store.headless.has(locationAt(segment.number, offset))) {
+        spared.headless += view.sizeBytes;
+        const most = Math.min(this.store.headless.bytes, mostHeadless);
+        if (spared.headless > most || !this.cleaner.moveRecord(segment, offset, view)) {
+          return this.stopAt(offset);
+        }
+        continue;
+      }
+      const isLastResort = this.lasting.has(segment);
+      if (!isLastResort && this.lasts(view)) {
+        const mayMove = spared.touched < mostTouched && this.lasting.takeMove(view.sizeBytes);
+        if (mayMove && this.spare(segment, offset, view)) spared.touched += view.sizeBytes;
+        continue;
+      }
+      const isInUse = this.isInUse(segment, offset, view);
+      const maySpare = isInUse && spared.touched < mostTouched;
+      if (maySpare && this.spare(segment, offset, view)) {
+        spared.touched += view.sizeBytes;
+      } else if (maySpare && this.cap.isReleasing) {
+        return this.stopAt(offset);
+      } else if (isInUse && this.isPart(view) && spared.passed !== undefined) {
+        return IN_USE;
+      } else if (this.isEndable(view)) {
+        const bytes = this.evict(segment, offset, view);
+        // A bucket whose collection has ended by its head.
+        if (segment.isLive(offset)) this.offset = offset;
+        if (!isLastResort && !this.cap.isLimited) this.lasting.onOtherEvicted(bytes);
+        return bytes;
+      } else {
+        spared.kept += view.sizeBytes;
+        if (spared.kept > MAX_SPARED_BYTES || !this.cleaner.moveRecord(segment, offset, view))
+          return this.stopAt(offset);
+      }
+    }
+    return 0;
+  }
+
+  private begin(segment: Segment): void {
+    this.segmentNumber = segment.number;
+    this.segmentSerial = segment.serial;
+    this.lasting.begunAt = this.store.table.opened;
+    this.offset = 0;
+  }
+
+  private finish(segment: Segment): void {
+    this.segmentSerial = 0;
+    if (this.store.isIntact(segment)) this.commands.release(segment.number);
+  }
+
+  /** Ends what expires in a segment, and empties it if that was much of it. */
+  private endExpiringIn(segment: Segment): number {
+    let [freed, hasRemains] = [0, false];
+    for (let offset = 0; offset < segment.length; offset += this.view.sizeBytes) {
+      this.view.read(segment.bytes, offset);
+      if (this.view.expiresAtMs === 0 || !segment.isLive(offset)) continue;
+      hasRemains ||= this.view.kind === RECORD_REMAINS;
+      if (this.view.kind === RECORD_REMAINS) continue;
+      this.evictedTotal++;
+      const location = locationAt(segment.number, offset);
+      freed += this.partialDeletes.end(this.store.tagOf(this.view), location, this.view, 'evict');
+    }
+    if (!hasRemains) segment.soonestExpiryMs = Infinity;
+    if (freed >= segment.length * WORTH_EMPTYING_SHARE) this.cleaner.empty(segment.number);
+    return freed;
+  }
+
+  private currentSegment(): Segment | undefined {
+    if (this.segmentSerial === 0) return undefined;
+    const segment = this.store.table.maybe(this.segmentNumber);
+    if (segment?.serial !== this.segmentSerial || !segment.isCleanable) return undefined;
+    return this.lasting.has(segment) && this.lasting.begunAt !== this.store.table.opened ? undefined : segment;
+  }
+
+  /** The segment to be emptied next, from its beginning; undefined if there is none, or its bytes are elsewhere. */
+  private oldest(isLastResort: boolean, passed: ReadonlySet<number>): Segment | undefined {
+    let oldest = this.nextSealed(isLastResort, passed);
+    // At a stand-in the open segments are what has just been written, and others have to go before.
+    const maySeal = oldest === undefined && passed.size === 0 && this.store.table.droppedCount === 0;
+    if (maySeal && (this.placement.seal('write') || this.placement.seal('move')))
+      oldest = this.nextSealed(isLastResort, passed);
+    if (oldest?.isCleanable !== true) return undefined;
+    // Nothing is moved out of a damaged segment; the next one is tried.
+    if (!this.store.isIntact(oldest)) return this.oldest(isLastResort, passed);
+    this.begin(oldest);
+    return oldest;
+  }
+
+  private nextSealed(isLastResort: boolean, passed: ReadonlySet<number>): Segment | undefined {
+    const isOther = (segment: Segment): boolean => !this.lasting.has(segment);
+    const next = this.nextAmong(isLastResort, (segment) => isOther(segment) && !passed.has(segment.number));
+    if (next !== undefined) return next;
+    const othersAreLeft = (passed.size > 0 || !isLastResort) && this.oldestSealed(isOther) !== undefined;
+    return othersAreLeft ? undefined : this.nextAmong(isLastResort, ({ number }) => !passed.has(number));
+  }
+
+  private nextAmong(isLastResort: boolean, isOffered: (segment: Segment) => boolean): Segment | undefined {
+    // Under a cap of its own, a store makes room by what is here.
+    if (this.cap.isLimited) return this.oldestSealed((segment) => segment.isCleanable && isOffered(segment));
+    const oldest = this.oldestSealed(isOffered);
+    if (oldest === undefined || this.mayEmpty(oldest)) return oldest;
+    return isLastResort
+      ? this.oldestSealed((segment) => isOffered(segment) && this.cap.frees(segment.number))
+      : undefined;
+  }
+
+  /** Whether it helps to release this segment: memory comes free, or the next segment costs no shard because of it. */
+  private mayEmpty({ number }: Segment): boolean {
+    return this.cap.frees(number) || !this.cap.isShared(this.store.table.lowestFree(0));
+  }
+
+  /**
+   * Segments with nothing but fragments of values that are being written are passed over: nothing in them may end, and to move it out of
+   * the way would make it look new, so that one upload would be turned round and round while cold values stay.
+   */
+  private oldestSealed(isOffered: (segment: Segment) => boolean): Segment | undefined {
+    const beingWritten = this.store.headless.bytesBySegment();
+    let oldest: Segment | undefined;
+    for (let number = 1; number < this.store.table.limit; number++) {
+      const segment = this.store.table.maybe(number);
+      if (segment?.state !== 'sealed' || (oldest !== undefined && !this.isBefore(segment, oldest))) continue;
+      if (segment.liveBytes > 0 && segment.liveBytes === beingWritten.get(number)) continue;
+      if (isOffered(segment)) oldest = segment;
+    }
+    return oldest;
+  }
+
+  /** Under a cap of its own, a store goes by what all replicas know. */
+  private isBefore(a: Segment, b: Segment): boolean {
+    return this.cap.isLimited ? a.serial < b.serial : isColder(a, b);
+  }
+
+  /** Moves a record that is in use to where new ones go. False if there is no room. */
+  private spare(segment: Segment, offset: number, view: RecordView): boolean {
+    return this.cleaner.moveRecord(segment, offset, view, this.cap.isLimited ? 'move' : 'write');
+  }
+
+  /** Whether the value was used since this record was written, or was moved for it. */
+  private isInUse(segment: Segment, offset: number, view: RecordView): boolean {
+    if (!isNumbered(view.kind)) return segment.isTouched(offset);
+    const location = headOver(this.store, view);
+    if (location === 0) return false;
+    const { table } = this.store;
+    const head = table.get(segmentOf(location));
+    if (head.isTouched(offsetOf(location))) return true;
+    if (!this.isPart(view)) return false;
+    // Nearer to the newest ones than to this one.
+    if (this.cap.isLimited) return 2 * head.serial > segment.serial + table.opened;
+    return 2 * head.usedAt > segment.usedAt + table.pool.openings;
+  }
+
+  /** Whether it is one of many records that stay or go together. */
+  private isPart({ kind }: RecordView): boolean {
+    return isNumbered(kind) && (!this.cap.isLimited || this.cap.keepsLarge);
+  }
+
+  /** Nothing can be ended now. The next call begins with the same record, which is live and was not moved. */
+  private stopAt(offset: number): number {
+    this.offset = offset;
+    return 0;
+  }
+
+  /**
+   * Whether the value that the record in `view` belongs to can be ended by that record. A head has to wait for its fragments, and a hash ends as a whole:
+   * fields that are missing could not be told from those that it never had. Remains go behind their buckets.
+   */
+  private isEndable(view: RecordView): boolean {
+    if (view.kind === RECORD_BUCKET) return headOver(this.store, view) !== 0 || this.store.unsettled === 0;
+    return view.kind === RECORD_HEAD ? this.values.isWhole(view) : view.kind !== RECORD_REMAINS;
+  }
+
+  /** Whether the record in `view` is of a collection without a time to live. */
+  private lasts(view: RecordView): boolean {
+    if (!this.cap.knowsCollections) return false;
+    if (view.kind === RECORD_BUCKET) return headOver(this.store, view) !== 0 && this.store.found.expiresAtMs === 0;
+    const isCollection = view.kind === RECORD_HASH || view.kind === RECORD_HASH_HEAD;
+    return isCollection && view.expiresAtMs === 0 && !this.store.isFlushed(view);
+  }
+
+  private evict(segment: Segment, offset: number, view: RecordView): number {
+    const location = locationAt(segment.number, offset);
+    this.evictedTotal++;
+    if (!isNumbered(view.kind)) return this.values.remove(this.store.tagOf(view), location, view, 'evict');
+    const head = headOver(this.store, view);
+    if (head === 0) {
+      const { sizeBytes } = view;
+      this.values.removeFragment(this.store.tagOf(view), location, sizeBytes, 'evict');
+      return sizeBytes;
+    }
+    this.store.readAt(head, view);
+    return this.partialDeletes.end(this.store.tagOf(view), head, view, 'evict');
+  }
+
+  private sampleSoonest(): Location {
+    const cursor = this.cursor;
+    const { index } = this.store;
+    let soonest = Infinity;
+    let location = 0;
+    let more = index.seek(cursor, avalanche(++this.draws)) || index.seek(cursor, LOWEST_TAG);
+    for (let sample = 0; sample < SAMPLES && more; sample++) {
+      if (this.store.table.get(segmentOf(cursor.location)).isRaw) {
+        this.store.readAt(cursor.location, this.view);
+        const { expiresAtMs } = this.view;
+        if (expiresAtMs > 0 && expiresAtMs < soonest && this.isEndable(this.view)) {
+          soonest = expiresAtMs;
+          location = cursor.location;
+        }
+      }
+      more = index.advance(cursor);
+    }
+    return location;
+  }
+
+  /** Of the segments whose bytes are elsewhere, the one with the soonest expiry by what is known of it. */
+  private soonestElsewhere(isOffered: (segment: Segment) => boolean = () => true): Segment | undefined {
+    if (this.cap.isLimited || this.store.table.droppedCount === 0) return undefined;
+    let soonest: Segment | undefined;
+    for (const segment of this.store.table.all()) {
+      if (segment.state !== 'sealed' || segment.isRaw) continue;
+      if (segment.soonestExpiryMs < (soonest?.soonestExpiryMs ?? Infinity) && isOffered(segment)) soonest = segment;
+    }
+    return soonest;
+  }
+
+  private findSoonest(): Location {
+    const passed = new Set<Segment>();
+    for (;;) {
+      let due: Segment | undefined;
+      for (const segment of this.store.table.all()) {
+        if (segment.isRaw && !passed.has(segment) && segment.soonestExpiryMs < (due?.soonestExpiryMs ?? Infinity))
+          due = segment;
+      }
+      if (due === undefined) return 0;
+      if (due.state === 'sealed' && !this.store.isIntact(due)) continue;
+      const location = this.soonestIn(due);
+      if (location !== 0) return location;
+      passed.add(due);
+    }
+  }
+
+  /** The record of a segment that expires first, 0 if none does; makes the segment's soonest expiry exact. */
+  private soonestIn(segment: Segment): Location {
+    let soonest = Infinity;
+    let [location, hasRemains] = [0, false];
+    for (let offset = 0; offset < segment.length; offset += this.view.sizeBytes) {
+      this.view.read(segment.bytes, offset);
+      const { expiresAtMs } = this.view;
+      if (expiresAtMs === 0 || expiresAtMs >= soonest || !segment.isLive(offset)) continue;
+      hasRemains ||= this.view.kind === RECORD_REMAINS;
+      if (!this.isEndable(this.view)) continue;
+      soonest = expiresAtMs;
+      location = locationAt(segment.number, offset);
+    }
+    if (!hasRemains) segment.soonestExpiryMs = soonest;
+    return location;
+  }
+}

@@ -1,0 +1,61 @@
+import { expect, test } from 'vitest';
+import { MemberTable } from '../../../src/actors/control/member-table.js';
+import { buildView } from '../../../src/actors/control/view-publisher.js';
+import { DEFAULT_ECC_TIMINGS } from '../../../src/cluster/ecc-timings.js';
+import type { ClusterView } from '../../../src/cluster/view.js';
+import { EMPTY_CONF_STATE } from '../../../src/raft/types.js';
+import { founders, speaker } from '../../cluster/some-members.js';
+
+interface Cluster {
+  /** Raft ids; those that are up beside node 1, which is asked. */
+  readonly voters: readonly number[];
+  readonly learners?: readonly number[];
+  readonly up: readonly number[];
+  readonly k?: number;
+}
+
+function presence({ voters, learners = [], up, k }: Cluster): Partial<ClusterView> {
+  const names = [...voters, ...learners].toSorted((a, b) => a - b).map((raftId) => `n${raftId}`);
+  const {
+    size,
+    needed,
+    up: present,
+    missing,
+  } = buildView({
+    speaker: speaker('n1', { raftId: 1 }),
+    softState: { leader: 1, role: 'leader' },
+    term: 1,
+    confState: { ...EMPTY_CONF_STATE, voters, learners },
+    members: new MemberTable(),
+    founders: founders(...names),
+    connected: new Map(up.map((raftId) => [raftId, 'somewhere'])),
+    hearsay: undefined,
+    founding: undefined,
+    ecc: k === undefined ? undefined : { k, m: 2, timings: DEFAULT_ECC_TIMINGS },
+  });
+  return { size, needed, up: present, missing };
+}
+
+test('in raft mode a majority of the voters has to be up', () => {
+  expect(presence({ voters: [1, 2, 3], learners: [4], up: [2] })).toEqual({
+    size: 3,
+    needed: 2,
+    up: 2,
+    missing: ['n3'],
+  });
+});
+
+test('in ecc mode k nodes as well, whether they vote or not', () => {
+  const five = { voters: [1, 2, 3], learners: [4, 5], k: 3 };
+  expect(presence({ ...five, up: [2, 4, 5] })).toEqual({ size: 3, needed: 2, up: 2, missing: ['n3'] });
+  expect(presence({ ...five, up: [2] })).toEqual({ size: 5, needed: 3, up: 2, missing: ['n3', 'n4', 'n5'] });
+});
+
+test('who has lost its vote for being away is still missing', () => {
+  expect(presence({ voters: [1, 2, 4, 5, 6], learners: [3], up: [2, 4, 5, 6], k: 3 })).toEqual({
+    size: 6,
+    needed: 3,
+    up: 5,
+    missing: ['n3'],
+  });
+});

@@ -1,0 +1,118 @@
+/** Which writes are let through, wait or are refused, by what the members have told of their memory. */
+import { beforeEach, expect, test } from 'vitest';
+import { Admission } from '../../../../src/actors/ecc/partition/admission.js';
+import { DcacheError } from '../../../../src/base/errors.js';
+import { ALWAYS, FOREVER, type KeyWrite } from '../../../../src/store/requests.js';
+import { FakePartition } from './fake-partition.js';
+
+const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
+const SET: KeyWrite = {
+  type: 'set',
+  key: bytes('k'),
+  value: bytes('value'),
+  lifetime: FOREVER,
+  condition: ALWAYS,
+  returnOld: false,
+};
+const DELETE: KeyWrite = { type: 'delete', key: bytes('k'), condition: ALWAYS };
+const LARGEST_BYTES = 10_000;
+/** Longer than any write waits for memory. */
+const LONG_MS = 60_000;
+
+let primary: FakePartition;
+let admission: Admission;
+
+beforeEach(() => {
+  primary = new FakePartition();
+  admission = new Admission({
+    primary,
+    largestWriteBytes: () => LARGEST_BYTES,
+    onRefused: () => undefined,
+    onWaiting: () => undefined,
+  });
+});
+
+const admit = (write: KeyWrite, nowMs: number, timeoutMs = 5_000): unknown => {
+  const verdict = admission.admit(write, 0, 0, timeoutMs, nowMs);
+  if (verdict instanceof DcacheError) return verdict.code;
+  return verdict === 'now' ? 'now' : 'wait';
+};
+
+test('everything is let through where nobody has a cap', () => {
+  expect(admit(SET, 0)).toBe('now');
+});
+
+test('without room a write waits as long as some may come, and no longer than its patience', () => {
+  primary.memory.allowanceBytes = 0;
+  primary.memory.pressure = 'relieving';
+  primary.memory.heardAtMs = 100;
+  expect(admit(SET, 100)).toBe('wait');
+  primary.memory.heardAtMs = LONG_MS;
+  expect(admit(SET, LONG_MS)).toBe('STORE_FULL');
+});
+
+test('a write that has little time is refused before that is over, and not left to its deadline', () => {
+  primary.memory.allowanceBytes = 0;
+  primary.memory.pressure = 'relieving';
+  primary.memory.heardAtMs = 0;
+  expect(admit(SET, 600, 1_000)).toBe('wait');
+  expect(admit(SET, 800, 1_000)).toBe('STORE_FULL');
+});
+
+test('full is who has said so a moment ago', () => {
+  primary.memory.allowanceBytes = 0;
+  primary.memory.pressure = 'full';
+  primary.memory.heardAtMs = 0;
+  expect(admit(SET, 200)).toBe('wait');
+  primary.memory.heardAtMs = 190;
+  expect(admit(SET, 200)).toBe('STORE_FULL');
+});
+
+test('where memory was being made free a moment ago, a write waits a little though a member is full now', () => {
+  const write = (sinceMs: number, nowMs: number): unknown => {
+    primary.memory.heardAtMs = nowMs;
+    const verdict = admission.admit(SET, 0, sinceMs, 5_000, nowMs);
+    return verdict instanceof DcacheError ? verdict.code : 'wait';
+  };
+  primary.memory.allowanceBytes = 0;
+  primary.memory.pressure = 'relieving';
+  expect(write(1_000, 1_000)).toBe('wait');
+  primary.memory.pressure = 'full';
+  expect(write(1_100, 1_100)).toBe('wait');
+  expect(write(1_100, 1_500)).toBe('STORE_FULL');
+  expect(write(1_600, 1_600)).toBe('STORE_FULL');
+});
+
+test('a member that has told nothing yet is not full: the write waits, however long', () => {
+  primary.memory.allowanceBytes = 0;
+  primary.memory.heardAtMs = -Infinity;
+  expect(admit(SET, LONG_MS)).toBe('wait');
+});
+
+test('what makes the data no larger is let through under any pressure', () => {
+  primary.memory.allowanceBytes = 5_000;
+  primary.memory.pressure = 'full';
+  expect(admit(DELETE, LONG_MS)).toBe('now');
+});
+
+test('a write that the cap could never hold is refused at once', () => {
+  primary.memory.allowanceBytes = 0;
+  expect(admit({ ...SET, value: new Uint8Array(2 * LARGEST_BYTES) }, 0)).toBe('STORE_FULL');
+});
+
+test('a refusal names only ways out that there are', () => {
+  const refusal = (write: KeyWrite): string => {
+    const verdict = admission.admit(write, 0, 0, 5_000, LONG_MS);
+    return verdict instanceof DcacheError ? verdict.message : 'no refusal';
+  };
+  primary.memory.allowanceBytes = 0;
+  primary.memory.pressure = 'full';
+  primary.memory.heardAtMs = LONG_MS;
+  expect(refusal({ ...SET, value: new Uint8Array(2 * LARGEST_BYTES) })).toMatch(
+    /on all nodes, or split it over .* keys$/,
+  );
+  primary.store.cap.policy = 'noeviction';
+  expect(refusal(SET)).toMatch(/, or delete keys, or choose an eviction policy$/);
+  primary.store.cap.policy = 'lru';
+  expect(refusal(SET)).toMatch(/, or delete keys$/);
+});

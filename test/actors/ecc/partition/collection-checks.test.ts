@@ -1,0 +1,68 @@
+/** A read of a whole large collection: checked in several turns, decided in one. */
+import { beforeEach, expect, test } from 'vitest';
+import { fieldsIn } from '../../../../src/store/hashes/fields.js';
+import { ALWAYS, type KvRequest } from '../../../../src/store/requests.js';
+import { bytes, ServedPartition, type Tracked } from './served-partition.js';
+
+const KEY = bytes('hash');
+const FIELDS = 6_000;
+const ALL: KvRequest = { type: 'get', key: KEY, hash: { type: 'all' } };
+
+let served: ServedPartition;
+
+function add(from: number, count: number): void {
+  const value = new Uint8Array(700).fill(7);
+  const fields = Array.from({ length: count }, (_, i) => ({ name: bytes(`f${from + i}`), value }));
+  served.committed({ type: 'change-hash', key: KEY, change: { type: 'set', fields } });
+}
+
+function countIn({ outcome }: Tracked): number | undefined {
+  if (outcome === undefined || !('type' in outcome) || outcome.type !== 'get') return undefined;
+  return outcome.value === null ? 0 : fieldsIn(outcome.value).length;
+}
+
+beforeEach(() => {
+  served = new ServedPartition();
+  for (let from = 0; from < FIELDS; from += 200) add(from, 200);
+});
+
+test('others have their turns before it is answered, and it has what they have written', async () => {
+  const read = served.execute(ALL);
+  expect(read.outcome).toBeUndefined();
+  add(FIELDS, 200);
+  await served.scheduler.advance(1);
+  expect(countIn(read)).toBe(FIELDS + 200);
+});
+
+test('a collection that ends meanwhile is not there', async () => {
+  const read = served.execute(ALL);
+  served.committed({ type: 'delete', key: KEY, condition: ALWAYS });
+  await served.scheduler.advance(1);
+  expect(countIn(read)).toBe(0);
+});
+
+test('a bit that has flipped is found: its segment is rebuilt first', async () => {
+  const { partition } = served.primary.store;
+  partition.checksBytes = true;
+  const sealed = [...partition.table.all()].filter(({ state }) => state === 'sealed');
+  for (const segment of sealed) partition.table.noteBytes(segment);
+  const damaged = sealed.findLast(({ liveBytes }) => liveBytes > 0);
+  const [, location = 0] = partition.liveRecords(damaged?.number ?? 0);
+  partition.readAt(location, partition.found);
+  partition.found.value().fill(8, 100, 101);
+  const read = served.execute(ALL);
+  await served.scheduler.advance(1);
+  expect(read.outcome).toBeUndefined();
+  expect(served.rebuilds.map(({ numbers }) => numbers)).toEqual([[damaged?.number]]);
+});
+
+test('a part that is lost after it was checked ends the collection', async () => {
+  const { store } = served.primary;
+  const read = served.execute(ALL);
+  const lost = [...store.partition.table.all()].filter(({ state }) => state === 'sealed').map(({ number }) => number);
+  for (const number of lost) store.partition.dropBytes(number);
+  served.service.change(() => store.lose(lost));
+  await served.scheduler.advance(1);
+  served.commit();
+  expect(countIn(read)).toBe(0);
+});

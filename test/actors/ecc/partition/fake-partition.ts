@@ -1,0 +1,94 @@
+/** A primary whose log the test commits, on a real store. */
+import { ValuePacker } from '../../../../src/compression/value-packer.js';
+import type { Pressure } from '../../../../src/replication/node-memory.js';
+import type { LedPartition } from '../../../../src/actors/ecc/replica.js';
+import { seedOfCluster, SipKeyHash } from '../../../../src/store/key-hash.js';
+import type { LocationCommands } from '../../../../src/store/location-commands.js';
+import type { PartitionStore } from '../../../../src/store/partition-store.js';
+import { SegmentStore } from '../../../../src/store/segment-store.js';
+
+export class FakePartition implements LedPartition {
+  readonly store: SegmentStore;
+  serving = true;
+  isAlone = false;
+  isFull = false;
+  /** Without a cap unless a test says otherwise. */
+  readonly memory = {
+    allowanceBytes: Infinity,
+    pressure: 'none' as Pressure,
+    hasRoomFor: (bytes: number): boolean => bytes <= this.memory.allowanceBytes && this.memory.pressure === 'none',
+    isReleasing: false,
+    releasingBytes: 0,
+    deniedBytes: 0,
+    isCalledOn: false,
+    mayBeCalledOn: false,
+    onHelped: (): void => undefined,
+    heardAtMs: -Infinity,
+    asked: [] as number[],
+    isKnownSince: (sinceMs: number): boolean => this.memory.heardAtMs >= sinceMs,
+    ask: (bytes: number): boolean => this.memory.asked.push(bytes) > 0,
+  };
+  lastIndex = 0;
+  commitIndex = 0;
+  private readonly uncommitted = new Map<number, number>();
+  private touched: number[] = [];
+  private flushedAt = 0;
+
+  constructor(packer = new ValuePacker()) {
+    this.store = new SegmentStore({
+      packer,
+      hash: new SipKeyHash(seedOfCluster('0'.repeat(32))),
+      intercept: (partition) => this.watch(partition),
+    });
+  }
+
+  get durableIndex(): number {
+    return this.commitIndex;
+  }
+
+  change<Result>(work: () => Result): { readonly result: Result; readonly index: number } {
+    if (!this.serving) throw new Error('changed while it does not serve');
+    const result = work();
+    if (this.touched.length === 0) return { result, index: 0 };
+    this.lastIndex++;
+    for (const tag of this.touched.splice(0)) this.uncommitted.set(tag, this.lastIndex);
+    if (this.isAlone) this.commitIndex = this.lastIndex;
+    return { result, index: this.lastIndex };
+  }
+
+  endAllKeys(): { readonly removed: number; readonly index: number } {
+    this.flushedAt = ++this.lastIndex;
+    return { removed: this.store.flush(this.lastIndex), index: this.lastIndex };
+  }
+
+  nextVersion(): number {
+    return this.lastIndex + 1;
+  }
+
+  uncommittedIndexOf(tag: number): number {
+    const index = Math.max(this.flushedAt, this.uncommitted.get(tag) ?? 0);
+    return index > this.commitIndex ? index : 0;
+  }
+
+  private watch(partition: PartitionStore): LocationCommands {
+    return {
+      together: (_, work) => work(),
+      open: (segment, head) => partition.open(segment, head),
+      put: (to, tag, supersedes) => {
+        this.touched.push(tag);
+        partition.put(to, tag, supersedes);
+      },
+      move: (to, from, tag, sizeBytes) => {
+        this.touched.push(tag);
+        partition.move(to, from, tag, sizeBytes);
+      },
+      remove: (records) => {
+        for (let i = 0; i < records.count; i++) this.touched.push(records.tag(i));
+        partition.remove(records);
+      },
+      seal: (segment, stripe) => partition.seal(segment, stripe),
+      lose: (segment, records) => partition.lose(segment, records),
+      release: (segment) => partition.release(segment),
+    };
+  }
+}

@@ -1,0 +1,66 @@
+/** Changes of a part of a large value, which are written in pieces as a set of the whole. */
+import { beforeEach, expect, test } from 'vitest';
+import { LIMITS } from '../../../../src/base/limits.js';
+import type { KvRequest } from '../../../../src/store/requests.js';
+import { bytes, GET, ServedPartition, set, type Tracked } from './served-partition.js';
+
+const LARGE = 'v'.repeat(3 * LIMITS.valuePieceBytes);
+const APPEND: KvRequest = { type: 'append', key: bytes('k'), value: bytes('end') };
+const OVERWRITE: KvRequest = { type: 'overwrite', key: bytes('k'), offset: 5, value: bytes('new') };
+
+let served: ServedPartition;
+
+beforeEach(async () => {
+  served = new ServedPartition();
+  await written(served.execute(set(LARGE)));
+});
+
+async function written(write: Tracked): Promise<void> {
+  await served.scheduler.settle();
+  served.commit();
+  expect(write.outcome).toBeDefined();
+}
+
+function value(): string {
+  const { outcome } = served.execute(GET);
+  if (outcome === undefined || !('type' in outcome) || outcome.type !== 'get') throw new Error('no value');
+  return Buffer.from(outcome.value ?? []).toString();
+}
+
+test('they take several entries, and are answered as in one', async () => {
+  const before = served.primary.lastIndex;
+  const append = served.execute(APPEND);
+  await written(append);
+  expect(served.primary.lastIndex - before).toBeGreaterThan(2);
+  expect(append.outcome).toMatchObject({ type: 'append', valueBytes: LARGE.length + 3 });
+  const overwrite = served.execute(OVERWRITE);
+  await written(overwrite);
+  expect(overwrite.outcome).toMatchObject({ type: 'overwrite', valueBytes: LARGE.length + 3 });
+  expect(value() === `vvvvvnew${LARGE.slice(8)}end`).toBe(true);
+});
+
+test('what others write to the key meanwhile is there as well', async () => {
+  const append = served.execute(APPEND);
+  served.execute(set('small'));
+  await written(append);
+  expect(append.outcome).toMatchObject({ type: 'append', valueBytes: 8 });
+  expect(value()).toBe('smallend');
+});
+
+test('the part lies where it was asked for, over the ends of pieces and of the value', async () => {
+  const { valuePieceBytes: piece } = LIMITS;
+  const changes = [
+    { offset: piece - 10, length: 20 },
+    { offset: 10, length: 2 * piece },
+    { offset: 3 * piece - 1, length: piece + 2 },
+    { offset: 5 * piece, length: 3 },
+  ];
+  let expected = Buffer.from(LARGE);
+  for (const [i, { offset, length }] of changes.entries()) {
+    const part = Buffer.alloc(length, 97 + i);
+    await written(served.execute({ type: 'overwrite', key: bytes('k'), offset, value: part }));
+    expected = Buffer.concat([expected, Buffer.alloc(Math.max(0, offset + length - expected.length))]);
+    part.copy(expected, offset);
+    expect(value() === expected.toString()).toBe(true);
+  }
+});

@@ -1,0 +1,157 @@
+/** The two ways of a set (partition-service.ts, general-way.ts), each over a real primary: they write the same. */
+import fc from 'fast-check';
+import { expect, test } from 'vitest';
+import { PartitionService } from '../../../../src/actors/ecc/partition/partition-service.js';
+import { Decisions } from '../../../../src/actors/ecc/partition/decisions.js';
+import { Slices } from '../../../../src/actors/runtime/slices.js';
+import type { Incarnation, NodeId } from '../../../../src/base/ids.js';
+import { NULL_LOGGER } from '../../../../src/base/log.js';
+import { ValuePacker } from '../../../../src/compression/value-packer.js';
+import { EMPTY_HEADER } from '../../../../src/replication/entry-codec.js';
+import { KeptSums } from '../../../../src/replication/kept-sums.js';
+import { PartitionLog } from '../../../../src/replication/partition-log.js';
+import type { PartitionState } from '../../../../src/replication/partition-state.js';
+import { Primary } from '../../../../src/replication/primary.js';
+import { RecordedStore } from '../../../../src/replication/recorded-store.js';
+import { TransferPace } from '../../../../src/replication/transfer-pace.js';
+import { SipKeyHash } from '../../../../src/store/key-hash.js';
+import { STANDARD_LAYOUT } from '../../../../src/store/layout.js';
+import { PartitionStore } from '../../../../src/store/partition-store.js';
+import { Repacking } from '../../../../src/store/repacking.js';
+import { ALWAYS, FOREVER, type KvRequest } from '../../../../src/store/requests.js';
+import { SlabPool } from '../../../../src/store/slab-pool.js';
+import { type Effect, recordingPort } from '../../../replication/recording-port.js';
+import { pendingRequest } from '../../../support/callers.js';
+import { runs } from '../../../support/effort.js';
+import { unlimitedMemory } from '../../../support/unlimited-memory.js';
+import { VirtualScheduler } from '../../../support/virtual-scheduler.js';
+import { bytes, set } from './served-partition.js';
+
+const BACKUP = { nodeId: 'b' as NodeId, incarnation: 1 as Incarnation };
+
+/** A partition with one backup, which acknowledges at the end of each turn. */
+class Led {
+  readonly effects: Effect[] = [];
+  readonly outcomes: unknown[] = [];
+  nowMs = 1_000_000;
+  /** Sets that the general way has not seen. */
+  atOnce = 0;
+  private readonly state: PartitionState;
+  private readonly primary: Primary;
+  private readonly service: PartitionService;
+  private general = 0;
+
+  constructor(takesGeneralWay: boolean) {
+    const store = new PartitionStore(new SlabPool(), STANDARD_LAYOUT, new SipKeyHash({ low: 1, high: 2 }));
+    const state = (this.state = { store, log: new PartitionLog(), appliedIndex: 0, header: EMPTY_HEADER });
+    const packer = new ValuePacker();
+    const primary = (this.primary = new Primary(
+      {
+        ...{ name: { group: 0, position: 0 }, state, folds: undefined, leads: () => false },
+        ...{ memory: unlimitedMemory(), pace: new TransferPace(), port: recordingPort(this.effects) },
+        newStore: () => new RecordedStore(state, { packer }),
+        sums: new KeptSums(() => ({ heldBytes: 0, promisedBytes: 0 })),
+      },
+      { epoch: 1, backups: [BACKUP], learners: [], holder: 'a' as NodeId, versionFloor: 1_000_000 },
+    ));
+    const scheduler = new VirtualScheduler();
+    const ignore = (): undefined => undefined;
+    this.service = new PartitionService({
+      ...{ position: 0, primary, decisions: new Decisions(primary, 1), repacking: new Repacking(packer) },
+      ...{ scheduler, slices: new Slices(scheduler), logger: NULL_LOGGER, lease: { isHeld: true } },
+      ...{ packValue: ignore, onMadeRoom: ignore, onRefused: ignore, onChanged: ignore, giveBack: ignore },
+      ...{ knowsCollections: () => true, endsKeysAtOnce: () => true, largestWriteBytes: () => Infinity },
+      pack: (write) => write,
+      rebuilder: { rebuild: () => Promise.reject(new Error('nothing is elsewhere')) },
+      wallMs: () => this.nowMs,
+      isHindered: () => takesGeneralWay,
+      shortage: () => void this.general++,
+    });
+    this.endTurn();
+  }
+
+  get segments(): unknown[] {
+    return [...this.state.store.table.all()].map(({ number, bytes, length }) => [
+      number,
+      hexOf(bytes.subarray(0, length)),
+    ]);
+  }
+
+  get log(): string[] {
+    const appends = this.effects.flatMap((effect) =>
+      effect.type === 'send' && effect.message.type === 'append' ? [effect.message] : [],
+    );
+    return appends.flatMap(({ entries }) => entries.map((entry) => hexOf(entry.bytes)));
+  }
+
+  execute(request: KvRequest): void {
+    const before = this.general;
+    this.service.execute(pendingRequest(request, (outcome) => this.outcomes.push(outcome)));
+    if (request.type === 'set' && this.general === before) this.atOnce++;
+  }
+
+  endTurn(): void {
+    const { primary, nowMs } = this;
+    primary.flush(nowMs);
+    const told = { index: primary.lastIndex, appliedIndex: primary.commitIndex, freeBytes: Number.MAX_SAFE_INTEGER };
+    const named = { group: 0, position: 0, epoch: 1, joinIndex: 0 };
+    primary.onAppendReply(
+      BACKUP,
+      { type: 'append-reply', status: 'matched', pressure: 'none', ...named, ...told },
+      nowMs,
+    );
+    this.service.onProgress();
+  }
+}
+
+const hexOf = (some: Uint8Array): string => Buffer.from(some).toString('hex');
+const key = fc.nat(11).map((number) => bytes(`key ${number}`));
+const value = fc
+  .oneof({ weight: 12, arbitrary: fc.nat(700) }, fc.integer({ min: 16_300, max: 16_500 }))
+  .map((length) => 'v'.repeat(length));
+const lifetime = fc.oneof(
+  fc.constant(FOREVER),
+  fc.integer({ min: 1, max: 300 }).map((ttlMs) => ({ type: 'ttl', ttlMs })),
+);
+const plainSet = fc.tuple(value, fc.record({ key, lifetime })).map(([text, changed]) => set(text, changed));
+const other = key.chain((key) =>
+  fc.constantFrom<KvRequest>(
+    { type: 'delete', key, condition: ALWAYS },
+    { type: 'get', key },
+    { type: 'get', key, notesMiss: true },
+    { type: 'change-hash', key, change: { type: 'set', fields: [{ name: bytes('f'), value: bytes('v') }] } },
+    set('computed', { key, condition: { type: 'absent', miss: '1.1' } }),
+    { type: 'flush' },
+  ),
+);
+/** A number: the turn is over, and so many ms pass. */
+const step = fc.oneof(
+  { weight: 12, arbitrary: plainSet },
+  { weight: 2, arbitrary: other },
+  { weight: 4, arbitrary: fc.nat(40) },
+);
+
+test('whichever way a set takes, log, segments and answers are the same', () => {
+  let atOnce = 0;
+  fc.assert(
+    fc.property(fc.array(step, { minLength: 50, maxLength: 500, size: 'max' }), (steps) => {
+      const [straight, general] = [new Led(false), new Led(true)];
+      for (const led of [straight, general]) {
+        for (const each of [...steps, 0]) {
+          if (typeof each !== 'number') led.execute(each);
+          else {
+            led.endTurn();
+            led.nowMs += each;
+          }
+        }
+      }
+      expect(straight.log).toEqual(general.log);
+      expect(straight.segments).toEqual(general.segments);
+      expect(straight.outcomes).toEqual(general.outcomes);
+      expect(general.atOnce).toBe(0);
+      atOnce += straight.atOnce;
+    }),
+    { numRuns: runs(120) },
+  );
+  expect(atOnce).toBeGreaterThan(1_000);
+});

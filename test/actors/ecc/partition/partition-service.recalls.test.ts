@@ -1,0 +1,71 @@
+/** What the service of a partition keeps to itself while somebody has a copy of a key that has changed (docs/replication.md, I30). */
+import { beforeEach, expect, test } from 'vitest';
+import { ByteSlab } from '../../../../src/base/bytes.js';
+import type { KvRequest } from '../../../../src/store/requests.js';
+import { Recall } from '../../../../src/store/watch/recalls.js';
+import { scripted } from '../../../redis/scripts/empty-cache.js';
+import { bytes, GET, SCAN, ServedPartition, set } from './served-partition.js';
+
+let served: ServedPartition;
+let recall: Recall;
+
+beforeEach(() => {
+  served = new ServedPartition();
+  recall = new Recall();
+  served.committed(set('old', { lifetime: { type: 'ttl', ttlMs: 1_000 } }));
+  const { holds, tag } = served.service.holdable(bytes('k')) ?? expect.fail('it can be held');
+  holds.promise({ recall: () => recall }, tag);
+});
+
+/** Which of them are answered before the recall is over. All are afterwards. */
+async function answeredEarly(...requests: KvRequest[]): Promise<boolean[]> {
+  const all = requests.map((request) => served.execute(request));
+  served.commit();
+  const early = all.map(({ outcome }) => outcome !== undefined);
+  recall.end();
+  await served.scheduler.settle();
+  expect(all.map(({ outcome }) => outcome)).toMatchObject(requests.map(({ type }) => ({ type })));
+  return early;
+}
+
+test('a write waits, with all that would show it, and other keys do not', async () => {
+  const other = set('1', { key: bytes('other') });
+  expect(await answeredEarly(GET, set('new'), GET, SCAN, other)).toEqual([true, false, false, false, true]);
+});
+
+test('nothing is read at once, and no event told, though the write is committed', async () => {
+  const told: string[] = [];
+  served.watch.listen('$', ({ name }) => told.push(name));
+  served.committed(set('new'));
+  expect([served.service.readAtOnce({ type: 'get', key: bytes('k') }, new ByteSlab()), told]).toEqual([undefined, []]);
+  await answeredEarly();
+  expect(told).toEqual(['set']);
+});
+
+test('a key that a script has copied the new value to waits too', async () => {
+  const copy = scripted("redis.call('SET', '{k}copy', redis.call('GET', 'k'))", { keys: ['{k}'], scope: {} });
+  expect(await answeredEarly(set('new'), copy, { type: 'get', key: bytes('{k}copy') })).toEqual([false, false, false]);
+});
+
+test('a clock that jumps ahead ends the key for nobody before it does for the holder', async () => {
+  served.wallMs += 3_600_000;
+  expect(await answeredEarly(GET)).toEqual([false]);
+});
+
+test('so it is with a flush', async () => {
+  expect(await answeredEarly({ type: 'flush' }, GET)).toEqual([false, false]);
+});
+
+test('a write waits for a node that tells its tracking clients', async () => {
+  served.watch.watch(bytes('tracked'), { takers: 0, onChanged: () => recall });
+  expect(await answeredEarly(set('1', { key: bytes('tracked') }))).toEqual([false]);
+});
+
+test('an event of a write that is not committed is not told when the primaryship ends', () => {
+  const told: string[] = [];
+  served.watch.listen('$', ({ name }) => told.push(name));
+  served.execute(set('1', { key: bytes('other') }));
+  served.service.onProgress();
+  served.service.end();
+  expect(told).toEqual([]);
+});

@@ -1,0 +1,123 @@
+/** Scripts at the primary of their keys. */
+import { beforeEach, expect, test } from 'vitest';
+import { LIMITS } from '../../../../src/base/limits.js';
+import { LONG_SIGN } from '../../../../src/store/scripts.js';
+import type { KvRequest } from '../../../../src/store/requests.js';
+import { scripted, toldBy } from '../../../redis/scripts/empty-cache.js';
+import { bytes, GET, ServedPartition, set, type Tracked } from './served-partition.js';
+
+const K = { keys: ['k'] };
+const INCR = "return redis.call('INCR', KEYS[1])";
+
+let served: ServedPartition;
+
+beforeEach(() => {
+  served = new ServedPartition();
+});
+
+const told = ({ outcome }: Tracked): string => {
+  if (outcome === undefined || 'code' in outcome) return String(outcome && outcome.code);
+  return toldBy(outcome);
+};
+
+test('decide on the newest state, one after the other, and are answered when that is committed', () => {
+  served.execute(set('5'));
+  const scripts = [served.execute(scripted(INCR, K)), served.execute(scripted(INCR, K))];
+  expect(scripts.map(told)).toEqual(['undefined', 'undefined']);
+  served.commit();
+  expect(scripts.map(told)).toEqual([':6\r\n', ':7\r\n']);
+  expect(served.execute(GET).outcome).toMatchObject({ value: bytes('7') });
+});
+
+test('that only read change nothing, and need the lease', () => {
+  served.committed(set('5'));
+  const { lastIndex } = served.primary;
+  served.lease.isHeld = false;
+  const script = served.execute(scripted("return redis.call('GET', KEYS[1])", K));
+  expect(told(script)).toBe('undefined');
+  served.lease.isHeld = true;
+  served.service.onProgress();
+  expect(told(script)).toBe('$1\r\n5\r\n');
+  expect(served.primary.lastIndex).toBe(lastIndex);
+});
+
+test('find a key missing whose time is over, once its removal is committed', async () => {
+  served.committed(set('5', { lifetime: { type: 'ttl', ttlMs: 1_000 } }));
+  served.wallMs += 1_000;
+  const script = served.execute(scripted("return redis.call('EXISTS', KEYS[1])", K));
+  await served.scheduler.settle();
+  expect(told(script)).toBe('undefined');
+  served.commit();
+  expect(told(script)).toBe(':0\r\n');
+});
+
+test('that go on for too long leave nothing', () => {
+  served.committed(set('5'));
+  const { lastIndex } = served.primary;
+  const script = served.execute(scripted("redis.call('DEL', KEYS[1]) while true do end", K));
+  expect(told(script)).toMatch(/^-ERR the script takes too much time/);
+  expect(served.primary.lastIndex).toBe(lastIndex);
+});
+
+test('that change more than fits into a lease are refused as a whole', async () => {
+  const { lastIndex } = served.primary;
+  // A script is given time for the elements that it reads.
+  const text = `redis.call('RPUSH', KEYS[1], string.rep('x', 5000):byte(1, -1)) redis.call('LRANGE', KEYS[1], 0, -1)
+    for i = 0, ${LIMITS.maxEccScriptChanges} do redis.call('SET', '{k}' .. i, '') end`;
+  const request = scripted(text, { keys: ['{k}'], scope: {} });
+  const program = Uint8Array.of(LONG_SIGN, ...request.script.program);
+  const script = served.execute({ ...request, script: { program, readsOnly: false } });
+  await served.scheduler.advance(100);
+  expect(told(script)).toBe('INVALID_ARGUMENT');
+  expect(served.primary.lastIndex).toBe(lastIndex);
+});
+
+test('that delete a key which is missing count as writes to it (I14)', () => {
+  const miss = served.execute({ ...GET, notesMiss: true } as KvRequest).outcome;
+  const name = miss !== undefined && 'miss' in miss ? miss.miss : '';
+  expect(name).not.toBe('');
+  served.execute(scripted("return redis.call('DEL', KEYS[1])", K));
+  served.committed(set('computed before', { condition: { type: 'absent', miss: name } }));
+  expect(served.execute(GET).outcome).toMatchObject({ value: null });
+});
+
+test('wait for segments that are elsewhere', async () => {
+  served.committed(set('5'));
+  served.needed = [7];
+  const script = served.execute(scripted(INCR, K));
+  expect(served.rebuilds.map(({ numbers }) => numbers)).toEqual([[7]]);
+  served.needed = [];
+  served.rebuilds[0]?.resolve();
+  await served.scheduler.settle();
+  served.commit();
+  expect(told(script)).toBe(':6\r\n');
+});
+
+test('use keys that they build where these lie with the declared ones, and fetch what is elsewhere of them', async () => {
+  served.committed(set('5', { key: bytes('{k}:n') }));
+  served.dropAll();
+  const built = { keys: ['{k}'], scope: {} };
+  const script = served.execute(scripted("return redis.call('GET', KEYS[1] .. ':n')", built));
+  const other = served.execute(scripted("return redis.call('GET', 'n')", built));
+  served.commit();
+  expect([told(script), told(other)]).toEqual(['undefined', expect.stringMatching(/^-CROSSSLOT /)]);
+  expect(served.rebuilds).toHaveLength(1);
+  served.giveBackAll();
+  served.rebuilds[0]?.resolve();
+  await served.scheduler.settle();
+  served.commit();
+  expect(told(script)).toBe('$1\r\n5\r\n');
+});
+
+test('wait for room, and run again with it', async () => {
+  served.committed(set('5'));
+  served.primary.memory.allowanceBytes = 0;
+  const script = served.execute(scripted("return redis.call('APPEND', KEYS[1], string.rep('x', 1000))", K));
+  await served.scheduler.settle();
+  expect(served.primary.memory.asked.length).toBeGreaterThan(0);
+  served.committed({ type: 'delete', key: Buffer.from('k'), condition: { type: 'always' } });
+  served.primary.memory.allowanceBytes = Infinity;
+  served.service.onProgress();
+  served.commit();
+  expect(told(script)).toBe(':1000\r\n');
+});

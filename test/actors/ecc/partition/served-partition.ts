@@ -1,0 +1,140 @@
+/** The service of one partition, with a primary whose commits the test decides, and everything around it in its hands. */
+import type { PendingRequest } from '../../../../src/actors/data/pending-request.js';
+import { NearHolds, nearRules } from '../../../../src/actors/ecc/partition/near-holds.js';
+import { Decisions } from '../../../../src/actors/ecc/partition/decisions.js';
+import { PartitionService } from '../../../../src/actors/ecc/partition/partition-service.js';
+import { Slices } from '../../../../src/actors/runtime/slices.js';
+import { NodeScripts } from '../../../../src/redis/scripts/node-scripts.js';
+import type { DcacheError } from '../../../../src/base/errors.js';
+import { NULL_LOGGER } from '../../../../src/base/log.js';
+import { ValuePacker } from '../../../../src/compression/value-packer.js';
+import { ALWAYS, FOREVER, type KvReply, type KvRequest } from '../../../../src/store/requests.js';
+import { Repacking } from '../../../../src/store/repacking.js';
+import { NO_STRIPE } from '../../../../src/store/segment.js';
+import { KeyWatch } from '../../../../src/store/watch/key-watch.js';
+import { VirtualScheduler } from '../../../support/virtual-scheduler.js';
+import { FakePartition } from './fake-partition.js';
+import { pendingRequest } from '../../../support/callers.js';
+
+export const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
+/** Of the key `k` unless `changed` says otherwise. */
+export const set = (value: string, changed: object = {}): KvRequest => ({
+  ...{ type: 'set', key: bytes('k'), value: bytes(value), lifetime: FOREVER, condition: ALWAYS, returnOld: false },
+  ...changed,
+});
+export const GET: KvRequest = { type: 'get', key: bytes('k') };
+/** All on one page. */
+export const SCAN = { type: 'scan', prefix: bytes(''), cursor: bytes(''), limit: 100, withValues: true } as const;
+
+/** Segments that were asked for; the test settles it. */
+interface Rebuild {
+  readonly numbers: readonly number[];
+  readonly resolve: () => void;
+  readonly reject: (error: DcacheError) => void;
+}
+
+/** What became of a request: its reply or error, undefined while it is open. */
+export interface Tracked {
+  outcome: KvReply | DcacheError | undefined;
+  readonly pending: PendingRequest;
+}
+
+export class ServedPartition {
+  readonly packer = new ValuePacker();
+  readonly primary = new FakePartition(this.packer);
+  readonly decisions: Decisions;
+  readonly scheduler = new VirtualScheduler();
+  readonly lease = { isHeld: true };
+  readonly watch = new KeyWatch();
+  readonly service: PartitionService;
+  /** Segments that are missing whatever is asked, besides those that are. */
+  needed: readonly number[] = [];
+  wallMs = 1_000_000;
+  /** Whether the other members know a flush as one entry. */
+  endsKeysAtOnce = true;
+  /** For every set. */
+  takesGeneralWay = false;
+  /** Why waiting is of no use. */
+  shortage: DcacheError | undefined;
+  readonly rebuilds: Rebuild[] = [];
+  /** Requests that were not decided here. */
+  readonly givenBack: PendingRequest[] = [];
+  private readonly dropped = new Map<number, Uint8Array>();
+  /** How often there was something new to send. */
+  changes = 0;
+
+  constructor() {
+    const { primary, lease, scheduler } = this;
+    this.decisions = new Decisions(primary, 1);
+    const segmentsNeeded = this.decisions.segmentsNeeded.bind(this.decisions);
+    this.decisions.segmentsNeeded = (...asked) => [...this.needed, ...segmentsNeeded(...asked)];
+    this.service = new PartitionService({
+      position: 0,
+      primary,
+      decisions: this.decisions,
+      logger: NULL_LOGGER,
+      repacking: new Repacking(this.packer),
+      pack: (write) => write,
+      packValue: (_key, value) => this.packer.pack(value, 16_384),
+      scripts: new NodeScripts(NULL_LOGGER, this.watch).engine,
+      watch: this.watch,
+      holds: new NearHolds({
+        ...{ partition: 0, rules: nearRules(10, Infinity), scheduler, sureForMs: () => 1_000 },
+        tagOf: (key) => primary.store.partition.keyTag(key),
+        onRecalled: () => this.service.onProgress(),
+      }),
+      rebuilder: {
+        rebuild: (_position, numbers) =>
+          new Promise((resolve, reject) => this.rebuilds.push({ numbers, resolve, reject })),
+      },
+      lease,
+      scheduler,
+      slices: new Slices(scheduler),
+      knowsCollections: () => true,
+      endsKeysAtOnce: () => this.endsKeysAtOnce,
+      wallMs: () => this.wallMs,
+      largestWriteBytes: () => 10_000_000,
+      onMadeRoom: () => undefined,
+      onRefused: () => undefined,
+      isHindered: () => this.takesGeneralWay || this.shortage !== undefined || this.needed.length > 0,
+      shortage: () => this.shortage,
+      onChanged: () => this.changes++,
+      giveBack: (pending) => this.givenBack.push(pending),
+    });
+  }
+
+  execute(request: KvRequest): Tracked {
+    const pending = pendingRequest(request, (outcome) => (tracked.outcome = outcome));
+    const tracked: Tracked = { outcome: undefined, pending };
+    this.service.execute(pending);
+    return tracked;
+  }
+
+  /** Everything up to `index` is. */
+  commit(index = this.primary.lastIndex): void {
+    this.primary.commitIndex = index;
+    this.service.onProgress();
+  }
+
+  committed(request: KvRequest): void {
+    this.execute(request);
+    this.commit();
+  }
+
+  /** As at a primary that has folded its segments. */
+  dropAll(): void {
+    const { table } = this.primary.store.partition;
+    for (const { number, state } of [...table.all()]) {
+      if (state === 'open') table.seal(number, NO_STRIPE);
+      const { bytes, length } = table.get(number);
+      this.dropped.set(number, bytes.slice(0, length));
+      table.dropBytes(number);
+    }
+  }
+
+  /** As if all of that had been rebuilt. */
+  giveBackAll(): void {
+    for (const [number, bytes] of this.dropped) this.primary.store.partition.restoreBytes(number, bytes);
+    this.dropped.clear();
+  }
+}

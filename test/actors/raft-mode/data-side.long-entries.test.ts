@@ -1,0 +1,204 @@
+/** An entry that takes several turns, at a leader in front of a control side that the test plays. */
+import { beforeEach, expect, test } from 'vitest';
+import type { ControlRequests } from '../../../src/actors/control/control-options.js';
+import type { ControlEvent } from '../../../src/actors/control/events.js';
+import { DataSide } from '../../../src/actors/raft-mode/data-side.js';
+import { Router } from '../../../src/actors/raft-mode/raft-router.js';
+import { StateMachine } from '../../../src/actors/raft-mode/state-machine.js';
+import { NodeScripts } from '../../../src/redis/scripts/node-scripts.js';
+import type { NodeId } from '../../../src/base/ids.js';
+import { NULL_LOGGER } from '../../../src/base/log.js';
+import type { ClusterView } from '../../../src/cluster/view.js';
+import type { Entry } from '../../../src/raft/types.js';
+import { NO_CAP } from '../../../src/store/reclaim/memory-cap.js';
+import { ALWAYS, FOREVER, type KvReply, type KvRequest } from '../../../src/store/requests.js';
+import { LONG_SIGN } from '../../../src/store/scripts.js';
+import { SegmentKvStore } from '../../../src/store/segment-kv-store.js';
+import { KeyNews } from '../../../src/store/watch/key-news.js';
+import { KeyWatch } from '../../../src/store/watch/key-watch.js';
+import { scripted, toldBy } from '../../redis/scripts/empty-cache.js';
+import { CLUSTER, member } from '../../cluster/some-members.js';
+import { MemorySnapshotFiles } from '../../support/memory-snapshot-files.js';
+import { VirtualScheduler } from '../../support/virtual-scheduler.js';
+import { waitFor } from '../../support/wait-for.js';
+
+const JOBS = 5_000;
+const LAST_JOB = `job${JOBS}`;
+const DRAIN = `redis.call('SET', KEYS[1], 'drained') for i = 1, ${JOBS} do redis.call('DEL', 'job' .. i) end return 1`;
+
+const LEADING: ClusterView = {
+  ...{ nodeId: 'n1' as NodeId, raftId: 1, clusterId: CLUSTER, role: 'leader', term: 1, leader: 1 },
+  ...{ members: [member(1), member(2), member(3)], voters: [1, 2, 3], size: 3, needed: 2, up: 3, missing: [] },
+  ...{ clusterVersion: 5, heldBackBy: [], redisClusterAddresses: [] },
+};
+
+const get = (key: string): KvRequest => ({ type: 'get', key: Buffer.from(key) });
+const set = (key: string): KvRequest => ({
+  ...{ type: 'set', key: Buffer.from(key), value: Buffer.from('there') },
+  ...{ lifetime: FOREVER, condition: ALWAYS, returnOld: false },
+});
+
+let scheduler: VirtualScheduler;
+let stateMachine: StateMachine;
+let router: Router;
+let side: DataSide;
+let submitted: ControlRequests[];
+let log: Entry[];
+let snapshotIndex: number | undefined;
+/** Turns of the entry, which come when the test says so. */
+let turns: (() => void)[];
+
+beforeEach(async () => {
+  scheduler = new VirtualScheduler();
+  [submitted, log, turns, snapshotIndex] = [[], [], [], undefined];
+  const watch = new KeyWatch();
+  stateMachine = new StateMachine(new SegmentKvStore({ news: new KeyNews(watch) }));
+  router = new Router({
+    stateMachine,
+    forwarder: { forward: () => undefined },
+    scheduler,
+    wallMs: () => 1_000_000,
+    memoryRules: NO_CAP,
+    scripts: new NodeScripts(NULL_LOGGER, watch).engine,
+    logger: NULL_LOGGER,
+    submit(requests, onTaken) {
+      submitted.push(requests);
+      onTaken();
+    },
+  });
+  router.nextTurn = (task) => void turns.push(task);
+  side = new DataSide({
+    router,
+    stateMachine,
+    files: new MemorySnapshotFiles(),
+    logger: NULL_LOGGER,
+    onSnapshotWritten: (written) => (snapshotIndex = written?.index),
+    onFailure: (error) => expect.unreachable(String(error)),
+  });
+  side.onEvents([{ type: 'view', view: LEADING }]);
+  for (let i = 1; i <= JOBS; i++) ask(set(`job${i}`));
+  ask(set('other'));
+  await commit();
+});
+
+/** Its reply, undefined while there is none. */
+function ask(request: KvRequest): () => KvReply | undefined {
+  let answer: KvReply | undefined;
+  router.ask(request, 5_000, false, { onReply: (reply) => (answer = reply), onFailure: () => undefined });
+  return () => answer;
+}
+
+function valueIn(reply: KvReply | undefined): string | null | undefined {
+  return reply?.type === 'get' ? reply.value && Buffer.from(reply.value).toString() : undefined;
+}
+
+function drain(): () => KvReply | undefined {
+  const request = scripted(DRAIN, { keys: ['state'], scope: {} });
+  return ask({
+    ...request,
+    script: { program: Uint8Array.of(LONG_SIGN, ...request.script.program), readsOnly: false },
+  });
+}
+
+/** Commits all that is proposed, and answers the questions of reads. */
+async function commit(): Promise<void> {
+  await scheduler.settle();
+  const events: ControlEvent[] = [];
+  for (const { proposals, reads } of submitted.splice(0)) {
+    for (const { ticket, data } of proposals) {
+      const entry = { term: 1, index: log.length + 1, type: 'normal', data } as const;
+      log.push(entry);
+      events.push({ type: 'proposed', ticket, index: entry.index, term: 1 }, { type: 'committed', entries: [entry] });
+    }
+    for (const ticket of reads) events.push({ type: 'read-ready', ticket, index: log.length });
+  }
+  side.onEvents(events);
+}
+
+const oneTurn = (): void => turns.shift()?.();
+
+function allTurns(): void {
+  while (turns.length > 0) oneTurn();
+}
+
+test('the deletes of a long script take several turns, and it is answered after the last', async () => {
+  const script = drain();
+  await commit();
+  oneTurn();
+  expect(stateMachine.store.stats().keys).toBeGreaterThan(2);
+  expect(script()).toBeUndefined();
+  allTurns();
+  expect(toldBy(script())).toBe(':1\r\n');
+  expect(stateMachine.store.stats().keys).toBe(2);
+});
+
+test('other keys are read meanwhile, and nobody sees a part of it', async () => {
+  drain();
+  await commit();
+  const [other, state, last] = ['other', 'state', LAST_JOB].map((key) => ask(get(key)));
+  const count = ask({ type: 'count' });
+  await commit();
+  oneTurn();
+  expect([other, state].map((read) => valueIn(read?.()))).toEqual(['there', 'drained']);
+  expect([last?.(), count()]).toEqual([undefined, undefined]);
+  allTurns();
+  expect(valueIn(last?.())).toBeNull();
+  expect(count()).toEqual({ type: 'count', keys: 2 });
+});
+
+test('a read that needs only what came before it sees no part of it either', async () => {
+  const last = ask(get(LAST_JOB));
+  await scheduler.settle();
+  const [ticket = 0] = submitted.splice(0).flatMap(({ reads }) => reads);
+  const index = log.length;
+  drain();
+  await commit();
+  side.onEvents([{ type: 'read-ready', ticket, index }]);
+  oneTurn();
+  expect(last()).toBeUndefined();
+  allTurns();
+  expect(valueIn(last())).toBeNull();
+});
+
+test('writes are proposed when it is over, so that reads need not wait for them', async () => {
+  drain();
+  await scheduler.settle();
+  const write = ask(set(LAST_JOB));
+  const before = log.length;
+  await commit();
+  await commit();
+  expect(log).toHaveLength(before + 1);
+  allTurns();
+  await commit();
+  expect(write()).toMatchObject({ applied: true });
+  expect(valueIn(stateMachine.store.read({ type: 'get', key: Buffer.from(LAST_JOB) }, 0))).toBe('there');
+});
+
+test('a snapshot is cut behind it', async () => {
+  drain();
+  await commit();
+  side.onEvents([{ type: 'snapshot-due' }]);
+  allTurns();
+  await waitFor('the snapshot is written', () => snapshotIndex !== undefined);
+  expect(snapshotIndex).toBe(log.length);
+});
+
+test('a replica that applies it at once has the same state', async () => {
+  drain();
+  await commit();
+  allTurns();
+  const replica = new StateMachine(new SegmentKvStore());
+  for (const entry of log) replica.apply(entry);
+  expect(replica.store.stateHash()).toBe(stateMachine.store.stateHash());
+});
+
+test('nothing is deleted where another entry has come before it in the log', async () => {
+  drain();
+  await scheduler.settle();
+  const between = { term: 1, index: log.length + 1, type: 'normal', data: new Uint8Array() } as const;
+  log.push(between);
+  side.onEvents([{ type: 'committed', entries: [between] }]);
+  await commit();
+  expect(stateMachine.appliedIndex).toBe(log.length);
+  expect(stateMachine.store.stats().keys).toBe(JOBS + 1);
+});

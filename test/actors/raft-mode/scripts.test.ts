@@ -1,0 +1,223 @@
+/** Scripts at the leader of raft mode, in front of a control side that the test plays. */
+import { beforeEach, describe, expect, test } from 'vitest';
+import type { ControlRequests } from '../../../src/actors/control/control-options.js';
+import { Router } from '../../../src/actors/raft-mode/raft-router.js';
+import { StateMachine } from '../../../src/actors/raft-mode/state-machine.js';
+import { NodeScripts } from '../../../src/redis/scripts/node-scripts.js';
+import { DcacheError } from '../../../src/base/errors.js';
+import type { NodeId } from '../../../src/base/ids.js';
+import { NULL_LOGGER } from '../../../src/base/log.js';
+import type { ClusterView } from '../../../src/cluster/view.js';
+import { NO_CAP } from '../../../src/store/reclaim/memory-cap.js';
+import type { KvReply, KvRequest } from '../../../src/store/requests.js';
+import { SegmentKvStore } from '../../../src/store/segment-kv-store.js';
+import { decodeWriteBatch } from '../../../src/store/write-batch.js';
+import { KeyNews } from '../../../src/store/watch/key-news.js';
+import { KeyWatch } from '../../../src/store/watch/key-watch.js';
+import { CLUSTER, member } from '../../cluster/some-members.js';
+import { longIncrement, scripted, toldBy } from '../../redis/scripts/empty-cache.js';
+import { VirtualScheduler } from '../../support/virtual-scheduler.js';
+
+const K = { keys: ['k'] };
+const INCR = "return redis.call('INCR', KEYS[1])";
+const increment = (key = 'k'): KvRequest => ({ type: 'increment', key: Buffer.from(key), delta: 1n });
+
+const LEADING: ClusterView = {
+  ...{ nodeId: 'n1' as NodeId, raftId: 1, clusterId: CLUSTER, role: 'leader', term: 1, leader: 1 },
+  ...{ members: [member(1), member(2), member(3)], voters: [1, 2, 3], size: 3, needed: 2, up: 3, missing: [] },
+  ...{ clusterVersion: 3, heldBackBy: [], redisClusterAddresses: [] },
+};
+
+type Proposals = ControlRequests['proposals'];
+
+let scheduler: VirtualScheduler;
+let router: Router;
+let submitted: ControlRequests[];
+let forwarded: KvRequest[];
+let applied: number;
+
+beforeEach(() => {
+  scheduler = new VirtualScheduler();
+  [submitted, forwarded, applied] = [[], [], 0];
+  const watch = new KeyWatch();
+  router = new Router({
+    stateMachine: new StateMachine(new SegmentKvStore({ news: new KeyNews(watch) })),
+    forwarder: { forward: (_, request) => void forwarded.push(request) },
+    scheduler,
+    wallMs: () => 1_000_000 + scheduler.nowMs(),
+    memoryRules: NO_CAP,
+    scripts: new NodeScripts(NULL_LOGGER, watch).engine,
+    logger: NULL_LOGGER,
+    submit: (requests) => submitted.push(requests),
+  });
+  router.onEvent({ type: 'view', view: LEADING });
+});
+
+/** Its outcome, undefined while it is open. */
+function execute(request: KvRequest): () => string | undefined {
+  let outcome: KvReply | DcacheError | undefined;
+  const caller = {
+    onReply: (reply: KvReply) => (outcome = reply),
+    onFailure: (error: DcacheError) => (outcome = error),
+  };
+  router.ask(request, 5_000, false, caller);
+  return () => {
+    if (outcome === undefined) return undefined;
+    return outcome instanceof DcacheError
+      ? outcome.code
+      : outcome.type === 'increment'
+        ? `${outcome.value}`
+        : toldBy(outcome);
+  };
+}
+
+/** Lets the turn end and takes what is to go into the log. */
+async function turn(): Promise<Proposals> {
+  await scheduler.settle();
+  return submitted.splice(0).flatMap(({ proposals }) => proposals);
+}
+
+async function commit(proposals: Proposals, appliedTerm = 1): Promise<void> {
+  for (const { ticket, data } of proposals) {
+    const index = ++applied;
+    router.onEvent({ type: 'proposed', ticket, index, term: 1 });
+    router.onEvent({ type: 'committed', entries: [{ term: appliedTerm, index, type: 'normal', data }] });
+  }
+  await scheduler.settle();
+}
+
+const logged = (proposals: Proposals): readonly string[][] =>
+  proposals.map(({ data }) => {
+    return decodeWriteBatch(data).writes.map((write) => {
+      return write.type === 'transaction' ? write.requests.map(({ type }) => type).join(' ') : write.type;
+    });
+  });
+
+describe('a script', () => {
+  test('is in the log as what it has done', async () => {
+    const script = execute(scripted(INCR, K));
+    const proposals = await turn();
+    expect(logged(proposals)).toEqual([['increment']]);
+    expect(script()).toBeUndefined();
+    await commit(proposals);
+    expect(script()).toBe(':1\r\n');
+  });
+
+  test('of which nothing is to be logged but what it has seen is answered when that holds', async () => {
+    const script = execute(scripted("return redis.call('EXISTS', KEYS[1])", K));
+    const proposals = await turn();
+    expect(logged(proposals)).toEqual([['']]);
+    await commit(proposals);
+    expect(script()).toBe(':0\r\n');
+  });
+
+  test('runs again when somebody else has written to its key meanwhile, next when nothing is under way', async () => {
+    const write = execute(increment());
+    const inFlight = await turn();
+    const script = execute(scripted(INCR, K));
+    const tooEarly = await turn();
+    await commit(inFlight);
+    const others = [execute(increment()), execute(increment())];
+    const overtaking = await turn();
+    await commit(tooEarly);
+    // Its key is written to by what is under way: it waits for that, and so do later writes.
+    const later = execute(increment());
+    expect(await turn()).toEqual([]);
+    await commit(overtaking);
+    const last = await turn();
+    expect(logged(last)).toEqual([['increment', 'increment']]);
+    await commit(last);
+    expect([write(), ...others.map((other) => other()), script(), later()]).toEqual(['1', '2', '3', ':4\r\n', '5']);
+  });
+
+  test('that goes on for too long is not logged, and holds up none that came with it', async () => {
+    const stopped = execute(scripted("redis.call('SET', KEYS[1], 'x') while true do end", K));
+    const script = execute(scripted(INCR, K));
+    const proposals = await turn();
+    expect(stopped()).toMatch(/^-ERR the script takes too much time/);
+    await commit(proposals);
+    expect(script()).toBe(':1\r\n');
+  });
+
+  test('is definitely not done when another leader has taken its place', async () => {
+    const script = execute(scripted(INCR, K));
+    await commit(await turn(), 2);
+    expect(script()).toBe('NO_LEADER');
+  });
+
+  test('goes to the next leader if it has not begun', async () => {
+    const script = execute(scripted(INCR, K));
+    router.onEvent({ type: 'view', view: { ...LEADING, role: 'follower', leader: 2, term: 2 } });
+    await turn();
+    expect(forwarded).toMatchObject([{ type: 'transaction', script: { readsOnly: false } }]);
+    expect(script()).toBeUndefined();
+  });
+});
+
+describe('scripts', () => {
+  test('for the same key are one transaction, in their order', async () => {
+    const scripts = Array.from({ length: 5 }, () => execute(scripted(INCR, K)));
+    const proposals = await turn();
+    expect(logged(proposals)).toEqual([[Array(5).fill('increment').join(' ')]]);
+    await commit(proposals);
+    expect(scripts.map((script) => script())).toEqual([':1\r\n', ':2\r\n', ':3\r\n', ':4\r\n', ':5\r\n']);
+  });
+
+  test('for other keys go side by side', async () => {
+    const scripts = ['a', 'b'].map((key) => execute(scripted(INCR, { keys: [key] })));
+    const proposals = await turn();
+    expect(logged(proposals)).toEqual([['increment', 'increment']]);
+    await commit(proposals);
+    expect(scripts.map((script) => script())).toEqual([':1\r\n', ':1\r\n']);
+  });
+
+  test('wait for one before them that has a key in common, and go together then', async () => {
+    const first = execute(scripted(INCR, K));
+    const under = await turn();
+    const both = execute(
+      scripted("return redis.call('INCR', KEYS[1]) + redis.call('INCR', KEYS[2])", { keys: ['k', 'l'] }),
+    );
+    const other = execute(scripted(INCR, { keys: ['l'] }));
+    expect(await turn()).toEqual([]);
+    await commit(under);
+    const together = await turn();
+    expect(together).toHaveLength(1);
+    await commit(together);
+    expect([first(), both(), other()]).toEqual([':1\r\n', ':3\r\n', ':2\r\n']);
+  });
+
+  test('that write too much for one transaction are several', async () => {
+    const text =
+      "redis.call('SET', KEYS[1], string.rep('x', 600000)) return redis.call('SET', KEYS[2], string.rep('x', 300000))";
+    const scripts = ['a', 'b'].map((key) => execute(scripted(text, { keys: [key, 'common'] })));
+    const first = await turn();
+    await commit(first);
+    expect(scripts.map((script) => script())).toEqual(['+OK\r\n', undefined]);
+    await commit(await turn());
+    expect(scripts.map((script) => script())).toEqual(['+OK\r\n', '+OK\r\n']);
+  });
+});
+
+describe('a long script', () => {
+  test('lets writes go by, begins anew if one is to its key, and holds up scripts for that', async () => {
+    const all = [longIncrement(), increment(), scripted(INCR, K)].map(execute);
+    await commit(await turn());
+    expect(all.map((each) => each())).toEqual([undefined, '1', undefined]);
+    await commit(await turn());
+    await commit(await turn());
+    expect(all.map((each) => each())).toEqual([':2\r\n', '1', ':3\r\n']);
+  });
+
+  test('does nothing where another entry has come before it in the log, and runs again', async () => {
+    const script = execute(longIncrement());
+    const proposals = await turn();
+    router.onEvent({
+      type: 'committed',
+      entries: [{ term: 1, index: ++applied, type: 'normal', data: new Uint8Array() }],
+    });
+    await commit(proposals);
+    expect(script()).toBeUndefined();
+    await commit(await turn());
+    expect(script()).toBe(':1\r\n');
+  });
+});

@@ -1,0 +1,40 @@
+/** What is flushed when a node makes its folder: a power cut takes away what is not. */
+import { type fsyncSync, mkdtempSync, type readlinkSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect, test, vi } from 'vitest';
+
+/** Paths that were flushed, as they were called then. */
+const flushed = vi.hoisted((): string[] => []);
+vi.mock('node:fs', async (original) => {
+  const fs: { readonly fsyncSync: typeof fsyncSync; readonly readlinkSync: typeof readlinkSync } = await original();
+  return {
+    ...fs,
+    fsyncSync: (fd: number) => {
+      flushed.push(fs.readlinkSync(`/proc/self/fd/${fd}`));
+      fs.fsyncSync(fd);
+    },
+  };
+});
+
+// Elsewhere there is no /proc to tell the path of what is flushed.
+test.skipIf(process.platform !== 'linux')(
+  'each folder that has a new entry, from the log up to what was there before',
+  async () => {
+    // Test files of one worker share their modules, and another may have loaded these two with the real node:fs.
+    vi.resetModules();
+    const { makeDurableFolder } = await import('../../src/disk/durable-folder.js');
+    const { createLog } = await import('../../src/disk/lmdb/open-log.js');
+    const top = mkdtempSync(join(tmpdir(), 'dcache-durable-'));
+    const data = join(top, 'a/b');
+    makeDurableFolder(data);
+    expect(flushed.splice(0)).toEqual([join(top, 'a'), top]);
+    makeDurableFolder(data);
+    expect(flushed).toEqual([]);
+    await createLog(join(data, 'log'), 1024 * 1024);
+    const folders = flushed.filter((path) => !/\.\w+$/.test(path));
+    expect(folders.at(-2)).toMatch(/log-unfinished-\w+$/);
+    expect(folders.at(-1)).toBe(data);
+    rmSync(top, { recursive: true });
+  },
+);

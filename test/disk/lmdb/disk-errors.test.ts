@@ -1,0 +1,19 @@
+import { constants } from 'node:os';
+import { expect, test } from 'vitest';
+import { diskError } from '../../../src/disk/lmdb/disk-errors.js';
+
+const failed = (code: unknown): Error => Object.assign(new Error('it failed'), { code });
+
+test.each(['EIO', constants.errno.EIO])(
+  'a disk that fails (%s) is to be tried again before anything is removed',
+  (code) => {
+    const { code: told, message } = diskError('data', 'appending', failed(code));
+    expect(told).toBe('DATA_CORRUPT');
+    expect(message).toMatch(/start the node again first.*remove it/);
+  },
+);
+
+test('what is damaged is not tried again', () => {
+  const corrupted = -30796;
+  expect(diskError('data', 'opening', failed(corrupted)).message).not.toContain('again first');
+});

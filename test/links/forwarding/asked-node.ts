@@ -1,0 +1,121 @@
+/** A node that others forward to: its client port and its data port, before a cache that keeps requests until the test answers them. */
+import type { DataLinkHandler } from '../../../src/actors/ecc/ports.js';
+import { eventLoopScheduler } from '../../../src/actors/runtime/scheduler.js';
+import { openDataLinks, type SocketDataLinks } from '../../../src/links/data/data-links.js';
+import { ForwardingServer } from '../../../src/links/forwarding/forwarding-server.js';
+import { LinkForwarder } from '../../../src/links/forwarding/link-forwarder.js';
+import { ClientServer } from '../../../src/grpc/client-server.js';
+import { LargeValueBudgets } from '../../../src/grpc/session-uploads.js';
+import { MetricsRecorder } from '../../../src/metrics/recorder.js';
+import { NULL_LOGGER } from '../../../src/base/log.js';
+import { NODE_VISITOR } from '../../../src/service/access.js';
+import type { KvReply, KvRequest } from '../../../src/store/requests.js';
+import { FakeCache, NO_ADMIN } from '../../support/fake-cache.js';
+import { recordingLogger } from '../../support/recording-logger.js';
+import { FAST, linkSelf, nodeId } from '../data/link-peer.js';
+
+export interface Asked {
+  readonly request: KvRequest;
+  readonly timeoutMs: number;
+  readonly forwarded: boolean;
+  readonly resolve: (reply: KvReply) => void;
+  readonly reject: (error: unknown) => void;
+}
+
+const NO_DATA: DataLinkHandler = {
+  onMessages: () => undefined,
+  onConnected: () => undefined,
+  onDisconnected: () => undefined,
+  onIncoming: () => undefined,
+};
+
+/** To be called after each test. */
+const opened: { close(): unknown }[] = [];
+export async function closeNodes(): Promise<void> {
+  for (const one of opened.splice(0).reverse()) await one.close();
+}
+
+export class AskedNode {
+  /** In the order in which they were begun. */
+  readonly asked: Asked[] = [];
+  /** Answers at once, if it is there. */
+  answer: ((request: KvRequest) => KvReply | undefined) | undefined;
+  forwardingServer: ForwardingServer;
+  private readonly cache = new FakeCache((request, timeoutMs, forwarded) =>
+    this.execute(request, timeoutMs, forwarded),
+  );
+  private links: SocketDataLinks | undefined;
+  private clientServer: ClientServer | undefined;
+  private port = 0;
+
+  private constructor() {
+    this.forwardingServer = new ForwardingServer(this.cache.service, NULL_LOGGER);
+  }
+
+  /** @param tells others where its data port is: where it is, if left out; nodes of an older version tell nothing */
+  static async open(self = linkSelf('n2'), tells?: 'nothing' | { readonly address: string }): Promise<AskedNode> {
+    const node = new AskedNode();
+    node.cache.clusterId = linkSelf('n2').clusterId(); // its client port is always that of the cluster
+    opened.push(node);
+    node.links = await openDataLinks({
+      self,
+      handler: NO_DATA,
+      onForwarding: (connection, { nodeId: name }) => {
+        return node.forwardingServer.take(connection, { name, visitor: NODE_VISITOR, forwards: true });
+      },
+      logger: NULL_LOGGER,
+      metrics: new MetricsRecorder(),
+      timings: FAST,
+    });
+    const dataAddress = typeof tells === 'object' ? tells.address : `127.0.0.1:${node.links.port}`;
+    const linkPeer = tells === 'nothing' ? undefined : { nodeId: nodeId('n2'), dataAddress };
+    const { service } = node.cache;
+    node.clientServer = new ClientServer(service, NO_ADMIN, new LargeValueBudgets(), NULL_LOGGER, linkPeer);
+    node.port = await node.clientServer.listen('127.0.0.1:0');
+    return node;
+  }
+
+  /** Of its client port. */
+  get address(): string {
+    return `127.0.0.1:${this.port}`;
+  }
+
+  /** As if its links had broken; it takes new ones. */
+  async breakLinks(): Promise<void> {
+    const before = this.forwardingServer;
+    this.forwardingServer = new ForwardingServer(this.cache.service, NULL_LOGGER);
+    await before.close(0);
+  }
+
+  async close(): Promise<void> {
+    await Promise.all([this.clientServer?.close(0), this.forwardingServer.close(0)]);
+    await this.links?.close();
+  }
+
+  private execute(request: KvRequest, timeoutMs: number, forwarded: boolean): Promise<KvReply> {
+    const reply = this.answer?.(request);
+    if (reply !== undefined) return Promise.resolve(reply);
+    return new Promise((resolve, reject) => this.asked.push({ request, timeoutMs, forwarded, resolve, reject }));
+  }
+}
+
+/** The end that asks, as node n1 has it. */
+export class Asker {
+  readonly metrics = new MetricsRecorder();
+  readonly logger = recordingLogger();
+  readonly forwarder: LinkForwarder;
+  /** Time that has passed for it without anybody waiting. */
+  skippedMs = 0;
+
+  constructor(self = linkSelf('n1'), pulseMs = FAST.pulseMs) {
+    const { logger, metrics } = this;
+    const scheduler = { ...eventLoopScheduler, nowMs: () => eventLoopScheduler.nowMs() + this.skippedMs };
+    this.forwarder = new LinkForwarder({ self, logger, metrics, scheduler, timings: { ...FAST, pulseMs } });
+    opened.push(this.forwarder);
+  }
+
+  /** Requests so far, by the way they took. */
+  by(way: 'link' | 'session'): number {
+    return this.metrics.countersOf('forwardedRequests').find(({ labels }) => labels['way'] === way)?.value.total ?? 0;
+  }
+}

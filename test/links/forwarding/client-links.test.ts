@@ -1,0 +1,98 @@
+/** Who may ask on a link to the client port, and what. */
+import { connect } from 'node:net';
+import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
+import type { AskingLink, LinkEnd } from '../../../src/links/forwarding/asking-link.js';
+import { dialClientLink } from '../../../src/links/forwarding/client-link.js';
+import { ClientServer } from '../../../src/grpc/client-server.js';
+import { LargeValueBudgets } from '../../../src/grpc/session-uploads.js';
+import { emptyFrame, MARK } from '../../../src/links/data/frame.js';
+import { clientDialer, type ClientCredentials } from '../../../src/security/client-dialer.js';
+import { NULL_LOGGER } from '../../../src/base/log.js';
+import type { Role, User } from '../../../src/cluster/users.js';
+import { Access } from '../../../src/service/access.js';
+import type { KvReply, KvRequest } from '../../../src/store/requests.js';
+import { FakeCache, NO_ADMIN } from '../../support/fake-cache.js';
+import { raftTopology } from '../../support/topology.js';
+import { waitFor } from '../../support/wait-for.js';
+
+const CLUSTER = 'c'.repeat(32);
+const ROOT: User = { name: 'root', role: 'admin', prefixes: [], passwords: [], needsNoPassword: false };
+const anonymous = (role: Role, ...prefixes: string[]): User => ({
+  ...{ ...ROOT, name: 'default', role, needsNoPassword: true },
+  prefixes: prefixes.map((prefix) => Buffer.from(prefix)),
+});
+
+const access: Access = new Access({
+  check: (user, _, password) => (user !== undefined && password === 'right' ? 'proof' : undefined) as string,
+  stillHolds: () => access.userOf('root') !== undefined,
+});
+const cache = new FakeCache(
+  () => Promise.resolve({ type: 'get', value: null, version: 7 }),
+  { ...raftTopology(), clusterId: CLUSTER },
+  access,
+);
+const server = new ClientServer(cache.service, NO_ADMIN, new LargeValueBudgets(), NULL_LOGGER);
+let address = '';
+
+beforeAll(async () => {
+  address = `127.0.0.1:${await server.listen('127.0.0.1:0')}`;
+});
+beforeEach(() => access.setUsers([ROOT]));
+afterAll(() => server.close(0));
+
+const key = Buffer.from('a');
+const GET: KvRequest = { type: 'get', key };
+const DELETE: KvRequest = { type: 'delete', key, condition: { type: 'always' } };
+
+/** A link that stands, or how it has ended. */
+async function dial(credentials: ClientCredentials = {}, clusterId = CLUSTER): Promise<AskingLink | LinkEnd> {
+  let end: LinkEnd | undefined;
+  const link = dialClientLink(address, {
+    clusterId,
+    dialer: clientDialer(credentials),
+    askBySession: () => expect.unreachable(),
+    onOver: (how) => (end = how),
+  });
+  await waitFor('it stands, or has ended', () => link?.isReady === true || end !== undefined);
+  return end ?? link ?? expect.unreachable();
+}
+
+async function ask(link: AskingLink | LinkEnd, request: KvRequest): Promise<KvReply> {
+  if ('type' in link) throw new Error(link.cause);
+  return new Promise((onReply, onFailure) => link.ask(request, 10_000, { onReply, onFailure }));
+}
+
+test('requests are looked at one by one', async () => {
+  const link = await dial();
+  await expect(ask(link, GET)).rejects.toMatchObject({ code: 'NOT_AUTHENTICATED' });
+  access.setUsers([ROOT, anonymous('read', 'a')]);
+  expect(await ask(link, GET)).toMatchObject({ version: 7 });
+  await expect(ask(link, DELETE)).rejects.toMatchObject({ code: 'NOT_ALLOWED' });
+  await expect(ask(link, { type: 'get', key: Buffer.from('b') })).rejects.toMatchObject({ code: 'NOT_ALLOWED' });
+  if (!('type' in link)) link.close();
+});
+
+test('a user comes in with his password, with no other, and has to come again when he is gone', async () => {
+  expect(await dial({ user: 'root', password: 'wrong' })).toMatchObject({ type: 'refused' });
+  const link = await dial({ user: 'root', password: 'right' });
+  expect(await ask(link, GET)).toMatchObject({ version: 7 });
+  access.setUsers([anonymous('read')]);
+  await expect(ask(link, GET)).rejects.toMatchObject({ code: 'SHUTTING_DOWN' });
+});
+
+test('another cluster is told so', async () => {
+  expect(await dial({}, 'd'.repeat(32))).toMatchObject({ type: 'refused' });
+});
+
+test.each([
+  ['a frame that is no greeting', Buffer.from(emptyFrame('ping').fill(0, 12))],
+  ['requests before a greeting', Buffer.from(emptyFrame('requests'))],
+  ['the first byte and nothing else that is right', Buffer.alloc(64, MARK)],
+])('whoever sends %s is cut off', async (_, bytes) => {
+  const { port } = new URL(`http://${address}`);
+  const socket = connect(Number(port), '127.0.0.1');
+  socket.on('error', () => undefined);
+  socket.write(bytes);
+  socket.resume();
+  await new Promise((resolve) => socket.once('close', resolve));
+});

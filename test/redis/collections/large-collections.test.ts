@@ -1,0 +1,176 @@
+/** Commands about more of a collection than one step takes, and many commands that become one step. */
+import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { keyBeside } from '../../../src/redis/collections/put-collection.js';
+import { DcacheError } from '../../../src/base/errors.js';
+import { slotOf } from '../../../src/cluster/slots.js';
+import { type KvRequest, requestBytes } from '../../../src/store/requests.js';
+import { FakeRedisPort } from '../../support/fake-redis-port.js';
+import { type RedisSocket, request } from '../../support/redis-socket.js';
+import { EmptyCache } from '../scripts/empty-cache.js';
+
+let cache: EmptyCache;
+let port: FakeRedisPort;
+let client: RedisSocket;
+let asked: KvRequest[];
+/** Before each request; may throw. */
+let meanwhile: () => void;
+
+beforeEach(async () => {
+  [cache, asked, meanwhile] = [new EmptyCache(), [], () => undefined];
+  port = await FakeRedisPort.open(async (each) => {
+    await Promise.resolve();
+    asked.push(each);
+    meanwhile();
+    const reply = cache.answer(each);
+    if (reply.type === 'rejected') throw new DcacheError(reply.code, reply.message);
+    return reply;
+  });
+  client = await port.connect();
+});
+afterEach(() => port.close());
+
+/** All at once; ends of lines as spaces. */
+async function lines(...all: readonly string[]): Promise<string[]> {
+  client.send(Buffer.concat(all.map((line) => request(...line.split(' ')))));
+  const replies: string[] = [];
+  while (replies.length < all.length) replies.push((await client.reply()).trimEnd().replaceAll('\r\n', ' '));
+  return replies;
+}
+
+/** With 1,500 elements of a kilobyte. @param words `#` is the number of each */
+async function fill(words: string): Promise<void> {
+  await lines(
+    ...Array.from({ length: 1_500 }, (_, i) => `${words.replace('#', `${i + 1}`)} ${`${i}`.padEnd(1_000, '.')}`),
+  );
+  asked = [];
+}
+
+async function dumpOf(key: string): Promise<Buffer> {
+  const reply = await client.ask('DUMP', key);
+  return Buffer.from(reply.slice(reply.indexOf('\n') + 1, -2), 'latin1');
+}
+
+describe.each([
+  ['hash', 'HSET {k}a #', 'HLEN'],
+  ['set', 'SADD {k}a', 'SCARD'],
+  ['list', 'RPUSH {k}a', 'LLEN'],
+  ['sorted set', 'ZADD {k}a #', 'ZCARD'],
+  ['stream', 'XADD {k}a # field', 'XLEN'],
+])('a large %s', (_, adding, length) => {
+  test('is renamed by one request, and copied and restored with its time to live', async () => {
+    await fill(adding);
+    expect(await lines('RENAME {k}a {k}b')).toEqual(['+OK']);
+    expect(asked).toHaveLength(1);
+    expect(await lines('EXPIRE {k}b 500', 'COPY {k}b c', 'COPY {k}b c', 'TTL c')).toEqual([':1', ':1', ':0', ':500']);
+    expect(await client.ask('RESTORE', 'd', '0', await dumpOf('c'))).toBe('+OK\r\n');
+    expect(await lines(`${length} d`, 'TTL d', 'DBSIZE')).toEqual([':1500', ':-1', ':3']);
+  });
+});
+
+test('a copy that ends while it grows replaces nothing', async () => {
+  await fill('RPUSH a');
+  await lines('SET b old');
+  meanwhile = () => {
+    if (asked.length === 7) cache.store.advanceTime((cache.nowMs += 100_000));
+  };
+  expect(await lines('COPY a b REPLACE', 'GET b', 'DBSIZE')).toEqual([expect.stringMatching(/^-OOM/), '$3 old', ':2']);
+});
+
+test('the key under which it grows is in the slot of its own', () => {
+  for (const key of ['a', 'a{b}', 'open{', '{}x'].map((name) => Buffer.from(name))) {
+    expect(slotOf(keyBeside(key))).toBe(slotOf(key));
+  }
+});
+
+test('large results are stored, and what is sent behind a command does not overtake it', async () => {
+  await fill('SADD {k}a');
+  const replies = await lines('SUNIONSTORE {k}b {k}a', 'ZUNIONSTORE {k}b 1 {k}b', 'ZRANGE {k}b 0 -1', 'DEL {k}b');
+  expect(replies.map((reply) => reply.slice(0, 5))).toEqual([':1500', ':1500', '*1500', ':1']);
+});
+
+test.each([
+  ['RPUSH k', 'LTRIM k 0 9', '+OK', 'LINDEX k -1', ' 9.'],
+  ['RPUSH k', 'LTRIM k -10 -1', '+OK', 'LINDEX k 0', ' 1490.'],
+  ['XADD k # f', 'XTRIM k MAXLEN 10', ':1490', 'XRANGE k - + COUNT 1', ' 1490.'],
+  ['ZADD k #', 'ZREMRANGEBYRANK k 1 -11', ':1489', 'ZRANGE k 1 1', ' 1490.'],
+])(
+  'after %s, %s comes to the same in steps where it is too much for one',
+  async (adding, removal, told, read, found) => {
+    await fill(adding);
+    meanwhile = () => {
+      if (asked.length === 1) throw new DcacheError('VALUE_TOO_LARGE', 'too many buckets');
+    };
+    expect(await lines(removal, read)).toEqual([told, expect.stringContaining(found)]);
+  },
+);
+
+test('commands about very many small elements come to the right thing in turns, in both versions of the protocol', async () => {
+  const numbers = Array.from({ length: 30_000 }, (_, i) => i);
+  for (let at = 0; at < numbers.length; at += 1_000) {
+    const some = numbers.slice(at, at + 1_000).map((n) => (n * 7_919) % numbers.length);
+    await lines(`SADD {k}s ${some.join(' ')}`, `ZADD {k}z ${some.map((n) => `${n} ${n}`).join(' ')}`);
+  }
+  const bulk = (n: number): string => `$${String(n).length} ${n}`;
+  const listed = (head: string, item: (n: number) => string): string => [head, ...numbers.map(item)].join(' ');
+  expect(await lines('ZUNIONSTORE {k}u 2 {k}z {k}s', 'SINTERSTORE {k}i {k}s {k}s', 'SDIFF {k}s {k}i')).toEqual([
+    ':30000',
+    ':30000',
+    '*0',
+  ]);
+  expect(await client.ask('RESTORE', '{k}r', '0', await dumpOf('{k}u'))).toBe('+OK\r\n');
+  expect(await lines('SORT {k}i', 'ZRANGE {k}r 0 -1 WITHSCORES')).toEqual([
+    listed('*30000', bulk),
+    listed('*60000', (n) => `${bulk(n)} ${bulk(n + 1)}`),
+  ]);
+  await lines('HELLO 3');
+  const [pairs, members] = await lines('ZINTER 2 {k}u {k}z WITHSCORES', 'SUNION {k}s {k}i');
+  expect(pairs).toBe(listed('*30000', (n) => `*2 ${bulk(n)} ,${2 * n + 1}`));
+  expect([members?.slice(0, 7), members?.length]).toEqual(['~30000 ', listed('~30000', bulk).length]);
+});
+
+test('a stream that is trimmed to about a length loses its entries by hundreds', async () => {
+  await lines(...Array.from({ length: 250 }, () => 'XADD k * f v'));
+  expect(await lines('XTRIM k MAXLEN ~ 160', 'XTRIM k MAXLEN ~ 60', 'XTRIM k MAXLEN ~ 0')).toEqual([
+    ':0',
+    ':100',
+    ':150',
+  ]);
+});
+
+test('a full store lets elements be popped, and loses none that is to be moved', async () => {
+  cache.store.setMemoryRules({ maxBytes: 1_000_000, policy: 'noeviction', knowsCollections: true });
+  await fill('RPUSH {k}a');
+  const lengths = async (): Promise<number> =>
+    (await lines('LLEN {k}a', 'LLEN {k}b')).reduce((sum, reply) => sum + Number(reply.slice(1)), 0);
+  const before = await lengths();
+  expect(before).toBeLessThan(1_000);
+  for (let i = 0; i < 50; i++) await lines('RPOPLPUSH {k}a {k}b', 'LPOP {k}a');
+  expect(await lengths()).toBe(before - 50);
+});
+
+describe('what waits behind each other', () => {
+  const script = `return(redis.call('RPUSH',KEYS[1],1))--${'.'.repeat(600)}`;
+
+  test('is one request, up to a command of another kind for its key', async () => {
+    expect(await lines('RPUSH k 1', 'RPUSH k 2', 'ZCOUNT k 0 1', 'DEL k', 'RPUSH k 3')).toEqual([
+      ':1',
+      ':2',
+      expect.stringMatching(/^-WRONGTYPE/),
+      ':1',
+      ':1',
+    ]);
+    expect(asked).toHaveLength(4);
+  });
+
+  test('brings the text of a long script only where that is not known', async () => {
+    expect(await lines(`EVAL ${script} 1 k`, `EVAL ${script} 1 k`)).toEqual([':1', ':2']);
+    asked = [];
+    expect(await lines(`EVAL ${script} 2 k k`, `EVAL ${script} 2 k k`)).toEqual([':3', ':4']);
+    expect(asked.map((each) => requestBytes(each) < 600)).toEqual([true]);
+  });
+
+  test('is done once each when one among them is stopped', async () => {
+    const replies = await lines('DEL k', 'RPUSH k 1', 'EVAL while(true)do(type)(1)end 1 k', 'RPUSH k 2');
+    expect(replies).toEqual([':0', ':1', expect.stringContaining('was stopped'), ':2']);
+  });
+});

@@ -1,0 +1,109 @@
+/** Scripts on a cache that a test holds, which is empty at first. */
+import { NodeScripts } from '../../../src/redis/scripts/node-scripts.js';
+import { encodeProgram, type ScriptScope } from '../../../src/redis/scripts/program.js';
+import { ScriptRunner } from '../../../src/redis/scripts/script-runner.js';
+import { COMMANDS } from '../../../src/redis/command-table.js';
+import type { Protocol } from '../../../src/redis/replies.js';
+import { DcacheError } from '../../../src/base/errors.js';
+import { NULL_LOGGER } from '../../../src/base/log.js';
+import type { Bounds } from '../../../src/lua/machine.js';
+import { isWrite, type KeyRequest, type KvReply, type KvRequest } from '../../../src/store/requests.js';
+import { isScripted, LONG_SIGN, type ScriptedTransaction } from '../../../src/store/scripts.js';
+import { SegmentKvStore } from '../../../src/store/segment-kv-store.js';
+import { NO_CAP } from '../../../src/store/reclaim/memory-cap.js';
+import { KeyNews } from '../../../src/store/watch/key-news.js';
+import { KeyWatch } from '../../../src/store/watch/key-watch.js';
+
+export interface Call {
+  readonly keys?: readonly string[];
+  readonly args?: readonly string[];
+  readonly protocol?: Protocol;
+  readonly readsOnly?: boolean;
+  /** Where it may use more than it declares. */
+  readonly scope?: Partial<ScriptScope>;
+}
+
+const latin1 = (text: string): Buffer => Buffer.from(text, 'latin1');
+
+/** A script as a request, as clients of the Redis port make it. */
+export function scripted(
+  text: string,
+  { keys = [], args = [], protocol = 2, readsOnly = false, scope }: Call = {},
+): ScriptedTransaction {
+  const requests: KeyRequest[] = keys.map((key) => ({ type: 'get', key: latin1(key) }));
+  const wide = scope && { scope: { database: 0, isCluster: false, declared: keys.length, prefixes: [], ...scope } };
+  const program = encodeProgram({ text: latin1(text), args: args.map(latin1), protocol, ...wide });
+  const key = requests[0]?.key ?? new Uint8Array();
+  return { type: 'transaction', key, unchanged: [], requests, script: { program, readsOnly } };
+}
+
+/** Reads `k`, is busy for several turns, and adds one. */
+export function longIncrement(): ScriptedTransaction {
+  const text =
+    "local old = redis.call('GET', KEYS[1]) or 0 for i = 1, 500000 do end redis.call('SET', KEYS[1], old + 1) return old + 1";
+  const request = scripted(text, { keys: ['k'] });
+  return { ...request, script: { program: Uint8Array.of(LONG_SIGN, ...request.script.program), readsOnly: false } };
+}
+
+/** What a script was answered, as text. */
+export function toldBy(reply: KvReply | undefined): string {
+  return reply?.type === 'transaction' ? Buffer.from(reply.told ?? []).toString('latin1') : `${reply?.type}`;
+}
+
+export class EmptyCache {
+  readonly store: SegmentKvStore;
+  readonly engine: ScriptRunner;
+  nowMs = 1_000_000;
+  /** Whether keys that a script builds lie with those that it declares. */
+  isHere: (key: Uint8Array) => boolean = () => true;
+
+  constructor(bounds?: Bounds, watch = new KeyWatch()) {
+    this.store = new SegmentKvStore({ news: new KeyNews(watch) });
+    this.store.setMemoryRules({ ...NO_CAP, knowsCollections: true });
+    this.engine =
+      bounds === undefined
+        ? new NodeScripts(NULL_LOGGER, watch).engine
+        : new ScriptRunner(COMMANDS, NULL_LOGGER, bounds);
+  }
+
+  /** Runs a script, carries out what has come of it, and returns what it was answered. */
+  run(text: string, call: Call = {}): string {
+    const { told } = this.carryOut(scripted(text, call));
+    return Buffer.from(told).toString('latin1');
+  }
+
+  /** As the node does that leads the keys. */
+  answer(request: KvRequest): KvReply {
+    if (isScripted(request)) return { type: 'transaction', replies: [], told: this.carryOut(request).told };
+    return isWrite(request) ? this.store.apply(request) : this.store.read(request, this.nowMs);
+  }
+
+  private carryOut({ script, requests }: ScriptedTransaction): { readonly told: Uint8Array } {
+    const { store, engine, nowMs } = this;
+    store.advanceTime(nowMs);
+    engine.begin(
+      (read) => store.read(read, nowMs),
+      nowMs,
+      (key) => this.isHere(key),
+      true,
+    );
+    const { told, isStopped } = engine.run(script, requests);
+    const effects = { unchanged: engine.seen, requests: engine.changes() };
+    if (!isStopped && effects.unchanged.length > 0) {
+      const key = requests[0]?.key ?? new Uint8Array();
+      const reply = store.apply({ type: 'transaction', key, ...effects });
+      if (reply.type === 'rejected') throw new DcacheError(reply.code, reply.message);
+      if (reply.type !== 'transaction' || reply.replies === null) throw new Error('its keys are as it has seen them');
+    }
+    return { told };
+  }
+
+  get(key: string): string | null {
+    const reply = this.store.read({ type: 'get', key: latin1(key) }, this.nowMs);
+    return reply.type === 'get' && reply.value !== null ? Buffer.from(reply.value).toString('latin1') : null;
+  }
+
+  set(key: string, value: string): void {
+    this.run("redis.call('SET', KEYS[1], ARGV[1])", { keys: [key], args: [value] });
+  }
+}

@@ -1,0 +1,282 @@
+/** Scripts as a client sees them: what they are answered, and what remains of them. */
+import { describe, expect, test } from 'vitest';
+import type { SeenKey } from '../../../src/store/requests.js';
+import { ALWAYS, FOREVER } from '../../../src/store/requests.js';
+import { COMMANDS } from '../../../src/redis/command-table.js';
+import { ScriptRunner } from '../../../src/redis/scripts/script-runner.js';
+import { recordingLogger } from '../../support/recording-logger.js';
+import { type CommandReplies, decodeReplies, encodeCommands } from '../../../src/redis/scripts/program.js';
+import { EmptyCache, scripted } from './empty-cache.js';
+import { RECORDED, SOME_SCRIPTS } from './some-scripts.js';
+
+const ONE = { keys: ['k'] };
+const latin1 = (bytes: Uint8Array): string => Buffer.from(bytes).toString('latin1');
+
+test('scripts are answered as by Redis, in both versions of the protocol', () => {
+  const call = { keys: ['a', 'b'], args: ['x', '10', '\xff'] };
+  const answers = SOME_SCRIPTS.map((text) => {
+    const [older, newer] = ([2, 3] as const).map((protocol) => new EmptyCache().run(text, { ...call, protocol }));
+    return [text, older === newer ? older : [older, newer]];
+  });
+  expect(Object.fromEntries(answers)).toEqual(RECORDED);
+});
+
+describe('what remains of a script', () => {
+  test('that ends is all that it has written', () => {
+    const cache = new EmptyCache();
+    const text = `
+      redis.call('SET', KEYS[1], 1)
+      redis.call('INCRBY', KEYS[1], 41)
+      redis.call('APPEND', KEYS[2], 'ab')
+      redis.call('DEL', KEYS[3])
+      return redis.call('PTTL', KEYS[1])`;
+    cache.set('c', 'gone');
+    expect(cache.run(text, { keys: ['a', 'b', 'c'] })).toBe(':-1\r\n');
+    expect(['a', 'b', 'c'].map((key) => cache.get(key))).toEqual(['42', 'ab', null]);
+  });
+
+  test('that raises an error is what it has written before', () => {
+    const cache = new EmptyCache();
+    expect(cache.run("redis.call('SET', KEYS[1], 'kept') error('late')", ONE)).toMatch(
+      /^-ERR user_script:1: late script/,
+    );
+    expect(cache.get('k')).toBe('kept');
+  });
+
+  test('that goes on for too long is nothing', () => {
+    const cache = new EmptyCache({ steps: 10_000, bytes: 1_000_000 });
+    cache.set('k', 'before');
+    const told = cache.run("redis.call('SET', KEYS[1], 'after') while true do pcall(error) end", ONE);
+    expect(told).toBe('-ERR the script takes too much time and was stopped; nothing is done\r\n');
+    expect(cache.get('k')).toBe('before');
+    expect(cache.run("return redis.call('GET', KEYS[1])", ONE)).toBe('$6\r\nbefore\r\n');
+  });
+
+  test('that goes on for too long is nothing, however much of it stands in one loop', () => {
+    const cache = new EmptyCache({ steps: 10_000, bytes: 1_000_000 });
+    const loop = (body: string): string => cache.run(`local x, t = 1, {a = 1} for i = 1, 1000 do ${body} end return x`);
+    expect(loop('x = x + 1')).toBe(':1001\r\n');
+    for (const part of ['x = x + 1 ', 'x = t.a ', 'x = x ^ 1 ', 'if x == 2 then x = 1 end ', 'while x == 2 do end ']) {
+      expect(loop(part.repeat(200))).toContain('takes too much time');
+    }
+    expect(loop(`x = 1${' + 1'.repeat(200)}`)).toContain('takes too much time');
+  });
+
+  test.each([
+    'f(unpack(list))',
+    "('x'):rep(5000):byte(1, 5000)",
+    "redis.call('EXISTS', unpack(keys))",
+    "redis.call('HKEYS', KEYS[2])",
+    "redis.call('HRANDFIELD', KEYS[2])",
+    "redis.call('GETRANGE', KEYS[3], 0, 1)",
+    "redis.call('APPEND', KEYS[3], 'x')",
+    "redis.call('COPY', KEYS[2], KEYS[4], 'REPLACE')",
+    'local a = text < other',
+  ])('that handles much at a time for too long is nothing: %s', (work) => {
+    const cache = new EmptyCache({ steps: 1_000_000, bytes: 1e9 });
+    const call = { keys: ['a', 'hash', 'text', 'other'] };
+    cache.run("for i = 1, 2000 do redis.call('HSET', KEYS[2], i, i) end", call);
+    cache.run("redis.call('SET', KEYS[3], ('x'):rep(100000))", call);
+    const text = `
+      local list, keys, f = {}, {}, function() end
+      for i = 1, 5000 do list[i], keys[i] = i, KEYS[1] end
+      local text, other = ('x'):rep(100000), ('x'):rep(100000) .. 'y'
+      for i = 1, 10000 do ${work} end`;
+    expect(cache.run(text, call)).toContain('takes too much time');
+  });
+
+  test('may turn a hundred thousand numbers into text', () => {
+    const text = "local s = '' for i = 1, 50000 do s = tostring(i) .. i end return s";
+    expect(new EmptyCache().run(text)).toBe('$10\r\n5000050000\r\n');
+  });
+
+  test('that takes too much memory is nothing', () => {
+    const cache = new EmptyCache({ steps: Infinity, bytes: 1_000_000 });
+    const told = cache.run("redis.call('SET', KEYS[1], 1) local s = 'x' while true do s = s .. s end", ONE);
+    expect(told).toBe('-ERR the script takes too much memory and was stopped; nothing is done\r\n');
+    expect(cache.get('k')).toBeNull();
+  });
+
+  test.each([
+    "return tonumber(string.rep('1', 10000000) .. 'x')",
+    "return #string.reverse(string.rep('ab', 8000000))",
+    "return string.find(string.rep('a', 1000000), '(.-)%1b')",
+    "local s = string.rep('a', 1000000) while true do s = string.upper(s) end",
+    'local t = {} for i = 1, 1e9 do t[i] = {} end',
+    "return cjson.encode(string.rep('\\1', 8000000))",
+    "return redis.sha1hex(string.rep('x', 16000000))",
+    "return string.format('%s', string.rep('x', 9000000)) .. string.rep('y', 9000000)",
+  ])('that would take for ever or all memory is nothing: %s', (text) => {
+    expect(new EmptyCache().run(text)).toMatch(/^-ERR the script takes too much (time|memory)/);
+  });
+
+  test.each([
+    "return string.rep('x', 2 * 1024 * 1024)",
+    'local t = {} for i = 1, 60 do t = {t, t} end return t',
+    "local t = string.rep('x', 100000) for i = 1, 9 do t = {t, t, t, t} end return t",
+  ])('that answers too much is nothing: %s', (text) => {
+    const cache = new EmptyCache();
+    const told = cache.run(`redis.call('SET', KEYS[1], 1) ${text}`, ONE);
+    expect(told).toBe('-ERR the script answers more than 1048576 bytes; nothing is done\r\n');
+    expect(cache.get('k')).toBeNull();
+  });
+});
+
+describe('a key that a script builds', () => {
+  const built = { ...ONE, scope: {} };
+
+  test('may be used where it lies with those that it declares', () => {
+    const cache = new EmptyCache();
+    cache.isHere = (key) => !latin1(key).includes('far');
+    expect(cache.run("return redis.call('INCR', KEYS[1] .. ':n')", built)).toBe(':1\r\n');
+    expect(cache.get('k:n')).toBe('1');
+    expect(cache.run("return redis.call('INCR', 'far')", built)).toMatch(/^-CROSSSLOT .*'far', .* databases 8 to 15/);
+    const caught =
+      "local told = redis.pcall('DEL', KEYS[1] .. ':n', 'far') return {told.err:sub(1, 9), redis.call('GET', 'k:n')}";
+    expect(cache.run(caught, built)).toBe('*2\r\n$9\r\nCROSSSLOT\r\n$1\r\n1\r\n');
+  });
+
+  test('is held against the prefixes of the user', () => {
+    const scope = { prefixes: [Buffer.from('k')] };
+    const run = (text: string): string => new EmptyCache().run(text, { ...ONE, scope });
+    expect(run("return redis.call('INCR', KEYS[1] .. ':n')")).toBe(':1\r\n');
+    expect(run("return redis.call('INCR', 'other')")).toMatch(/^-NOPERM the user may not use the key "other"/);
+    expect(run("redis.call('SELECT', 3) return redis.call('EXISTS', 'other')")).toMatch(/^-NOPERM .* "other"/);
+    expect(run("return redis.call('COPY', KEYS[1], 'other')")).toBe(':0\r\n');
+    expect(run("redis.call('SET', KEYS[1], 1) return redis.call('COPY', KEYS[1], 'other')")).toMatch(/^-NOPERM/);
+  });
+
+  test('is no element of KEYS, though the script was sent to where it lies', () => {
+    const scope = { declared: 0 };
+    expect(new EmptyCache().run("return {#KEYS, redis.call('EXISTS', 'k')}", { ...ONE, scope })).toBe(
+      '*2\r\n:0\r\n:0\r\n',
+    );
+  });
+});
+
+test('while nodes of earlier releases may have to run it, a script may use the keys that it names, and no others', () => {
+  const cache = new EmptyCache();
+  expect(cache.run("return redis.call('GET', 'other')", ONE)).toMatch(
+    /^-ERR the script uses the key 'other', which it does not declare/,
+  );
+  expect(cache.run("return redis.pcall('DEL', KEYS[1], 'other').err", ONE)).toContain('does not declare');
+  expect(cache.run("return redis.call('DBSIZE')", ONE)).toMatch(/^-ERR DBSIZE is about all keys/);
+});
+
+test.each([
+  ['for a user who may only read', 'return 1', { readsOnly: true }],
+  ['that says so itself', '#!lua flags=no-writes\nreturn 1', {}],
+])('a script %s writes nothing', (_, text, call) => {
+  const cache = new EmptyCache();
+  const refused = '-ERR Write commands are not allowed from read-only scripts. script';
+  const writes = text.replace('return 1', "return redis.call('SET', KEYS[1], 1)");
+  expect(cache.run(writes, { ...ONE, ...call })).toContain(refused);
+  expect(cache.run(text.replace('1', "redis.call('GET', KEYS[1])"), { ...ONE, ...call })).toBe('$-1\r\n');
+});
+
+test('a key whose time is over does not exist', () => {
+  const cache = new EmptyCache();
+  cache.run("redis.call('SET', KEYS[1], 1, 'PX', 1000)", ONE);
+  cache.nowMs += 999;
+  expect(cache.run("return redis.call('PTTL', KEYS[1])", ONE)).toBe(':1\r\n');
+  cache.nowMs += 1;
+  expect(cache.run("return redis.call('EXISTS', KEYS[1])", ONE)).toBe(':0\r\n');
+  expect(cache.run("return redis.call('INCR', KEYS[1])", ONE)).toBe(':1\r\n');
+});
+
+test('a value that would take long to copy is refused', () => {
+  const cache = new EmptyCache();
+  const value = Buffer.alloc(1024 * 1024 + 1);
+  const set = {
+    type: 'set',
+    key: Buffer.from('k'),
+    value,
+    lifetime: FOREVER,
+    condition: ALWAYS,
+    returnOld: false,
+  } as const;
+  cache.store.apply(set);
+  expect(cache.run("return redis.call('STRLEN', KEYS[1])", ONE)).toBe(':1048577\r\n');
+  expect(cache.run("return redis.call('GET', KEYS[1])", ONE)).toMatch(
+    /^-ERR the value of k has 1048577 bytes, scripts use/,
+  );
+});
+
+test('a script that would take long to compile is refused', () => {
+  const cache = new EmptyCache();
+  expect(cache.run(`return 1 --${' '.repeat(64 * 1024)}`)).toMatch(
+    /^-ERR the script has \d+ bytes, at most 65536 are allowed/,
+  );
+  // What is kept of others makes room for the next.
+  for (let i = 0; i < 20; i++) expect(cache.run(`return ${i} --${' '.repeat(60_000)}`)).toBe(`:${i}\r\n`);
+});
+
+test('a defect of a command ends the script, and is in the log', () => {
+  const logger = recordingLogger();
+  const get = COMMANDS.get('get');
+  if (get === undefined) throw new Error('there is GET');
+  const plan = (): never => {
+    throw new TypeError('a defect');
+  };
+  const engine = new ScriptRunner(new Map([...COMMANDS, ['get', { ...get, plan }]]), logger);
+  const { script, requests } = scripted("return redis.pcall('GET', KEYS[1])", ONE);
+  engine.begin(() => ({ type: 'get', value: null, version: 0 }), 0);
+  const { told, isStopped } = engine.run(script ?? { program: new Uint8Array(), readsOnly: true }, requests);
+  expect([Buffer.from(told).toString(), isStopped]).toEqual([
+    '-ERR the script has come to a defect of the server; nothing is done\r\n',
+    true,
+  ]);
+  expect(JSON.stringify(logger.records)).toContain('a defect');
+});
+
+test('scripts leave nothing for the next one', () => {
+  const cache = new EmptyCache();
+  cache.run("KEYS.extra = 1 ARGV[1] = 'x'", { keys: ['a'], args: ['b'] });
+  expect(cache.run('return {KEYS.extra or 0, #ARGV}')).toBe('*2\r\n:0\r\n:0\r\n');
+});
+
+test('commands of a transaction are no script to older nodes, which say what to do', () => {
+  const program = encodeCommands({ watched: [], commands: [[Buffer.from('PING')]], protocol: 2 });
+  // How they read it.
+  program[0] = 2;
+  const { told } = new EmptyCache().engine.run({ program, readsOnly: false }, []);
+  expect(Buffer.from(told).toString()).toContain('#!upgrade-all-nodes-first');
+});
+
+test('commands that copy a large value again and again are not carried out at once', () => {
+  const cache = new EmptyCache();
+  cache.set('a', 'x'.repeat(1_000_000));
+  const outcomeOf = (copies: number): CommandReplies => {
+    const copy = ['COPY', 'a', 'b', 'REPLACE'].map((word) => Buffer.from(word));
+    const program = encodeCommands({ watched: [], commands: Array.from({ length: copies }, () => copy), protocol: 2 });
+    cache.engine.begin((read) => cache.store.read(read, cache.nowMs), cache.nowMs);
+    const keys = ['a', 'b'].map((key) => ({ type: 'get', key: Buffer.from(key) }) as const);
+    return decodeReplies(cache.engine.run({ program, readsOnly: false }, keys).told);
+  };
+  expect(outcomeOf(3)).toHaveLength(3);
+  expect(outcomeOf(100)).toBe('tooLarge');
+});
+
+test.each([
+  ['ltrim a 0 9', 'RPUSH', 1, 40_000],
+  ['zremrangebyscore a 5 +inf', 'ZADD', 2, 2_000],
+])(
+  '%s of many leaves its turn to go in steps, but not in a transaction that has to be one',
+  (line, add, words, size) => {
+    const cache = new EmptyCache();
+    const fill = `local words = {}
+    for i = 0, 499 do for _ = 1, ${words} do words[#words + 1] = ARGV[1] + i end end
+    return redis.call('${add}', KEYS[1], unpack(words))`;
+    for (let from = 0; from < size; from += 500) cache.run(fill, { keys: ['a'], args: [`${from}`] });
+    const outcomeOf = (lines: readonly string[], watched: readonly SeenKey[] = []): CommandReplies => {
+      const commands = lines.map((each) => each.split(' ').map((word) => Buffer.from(word)));
+      const program = encodeCommands({ watched, commands, protocol: 2 });
+      cache.engine.begin((read) => cache.store.read(read, cache.nowMs), cache.nowMs);
+      const keys = ['a', 'b'].map((key) => ({ type: 'get', key: Buffer.from(key) }) as const);
+      return decodeReplies(cache.engine.run({ program, readsOnly: false }, keys).told);
+    };
+    expect(outcomeOf([line])).toBe('tooLarge');
+    expect(outcomeOf([line, 'PING'])).toHaveLength(2);
+    expect(outcomeOf([line], [{ key: Buffer.from('b'), version: 0, expiresAtMs: null }])).toHaveLength(1);
+  },
+);

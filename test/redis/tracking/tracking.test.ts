@@ -1,0 +1,118 @@
+/** Clients that cache what they read, at one node. */
+import { afterEach, beforeEach, expect, test } from 'vitest';
+import { Access } from '../../../src/service/access.js';
+import type { KvReply } from '../../../src/store/requests.js';
+import { FakeRedisPort } from '../../support/fake-redis-port.js';
+import type { RedisSocket } from '../../support/redis-socket.js';
+import { EmptyCache } from '../scripts/empty-cache.js';
+
+let access: Access;
+let port: FakeRedisPort;
+let reader: RedisSocket;
+let writer: RedisSocket;
+/** What happens while the answer to a get is on its way. */
+let meanwhile: (() => Promise<unknown>) | undefined;
+
+beforeEach(async () => {
+  [access, meanwhile] = [new Access(), undefined];
+  port = await FakeRedisPort.open(async (request): Promise<KvReply> => {
+    const reply = cache.answer(request);
+    if (request.type === 'get') await meanwhile?.();
+    return reply;
+  }, access);
+  const cache = new EmptyCache(undefined, port.watch);
+  [reader, writer] = [await port.connect(), await port.connect()];
+  await reader.ask('HELLO', '3');
+});
+
+afterEach(() => port.close());
+
+/** Sends the lines in a pipeline. Returns all that has come until they are answered, without lengths and OKs. */
+async function say(socket: RedisSocket, ...lines: string[]): Promise<string> {
+  const words: string[] = [];
+  for (const sent of [lines, []]) {
+    socket.send([...sent, 'PING end', ''].join('\r\n'));
+    for (let reply = await socket.reply(); !reply.endsWith('end\r\n'); reply = await socket.reply()) {
+      words.push(...reply.split('\r\n').filter((line) => /^[^*$>%~+]/.test(line)));
+    }
+  }
+  return words.join(' ');
+}
+
+test('a key that was read is told once, and nothing is watched for who has stopped', async () => {
+  await say(reader, 'CLIENT TRACKING ON', 'SELECT 2', 'MGET a b');
+  await say(writer, 'SET b 1', 'SELECT 2', 'SET a 1', 'SET a 2', 'SET c 1');
+  expect(await say(reader)).toBe('invalidate a');
+  await say(reader, 'CLIENT TRACKING OFF');
+  expect(port.watch.isEmpty).toBe(true);
+});
+
+test('an invalidation never overtakes the value that it is about, and waits for no other', async () => {
+  await say(reader, 'CLIENT TRACKING ON', 'SET a old', 'GET b');
+  meanwhile = () => say(writer, 'MSET a new b new');
+  expect(await say(reader, 'GET a')).toBe('invalidate b old invalidate a');
+  meanwhile = () => say(writer, 'FLUSHALL');
+  expect(await say(reader, 'GET a')).toBe('invalidate _ new invalidate _');
+});
+
+test.each([
+  ['OPTIN', 'YES', 'invalidate a invalidate b'],
+  ['OPTOUT', 'NO', 'invalidate c'],
+])('with %s, CACHING %s is about the next command or transaction', async (mode, answer, told) => {
+  await say(
+    reader,
+    `CLIENT TRACKING ON ${mode}`,
+    `CLIENT CACHING ${answer}`,
+    'MULTI',
+    'GET a',
+    'LLEN b',
+    'EXEC',
+    'GET c',
+  );
+  await say(writer, 'MSET a 1 b 1 c 1');
+  expect(await say(reader)).toBe(told);
+});
+
+test('with NOLOOP its own sets are passed over', async () => {
+  expect(await say(reader, 'CLIENT TRACKING ON BCAST NOLOOP', 'SET a 1')).toBe('');
+  await say(writer, 'SET a 2');
+  expect(await say(reader, 'CLIENT TRACKINGINFO')).toBe('invalidate a flags on bcast noloop redirect :0 prefixes');
+});
+
+test('a set of its own of which it never hears passes over nothing that it reads later', async () => {
+  await say(reader, 'CLIENT TRACKING ON NOLOOP', 'SET a 1');
+  await say(reader, 'GET a');
+  await say(writer, 'SET a 2');
+  expect(await say(reader)).toBe('invalidate a');
+});
+
+test('a connection of RESP2 is told in the place of another', async () => {
+  const listener = await port.connect();
+  const id = await say(listener, 'CLIENT ID');
+  await listener.ask('SUBSCRIBE', '__redis__:invalidate');
+  expect(await say(reader, `CLIENT TRACKING ON REDIRECT ${id.slice(1)}`, 'CLIENT GETREDIR', 'GET a')).toBe(`${id} _`);
+  await say(writer, 'SET a 1');
+  expect(await say(listener)).toBe('message __redis__:invalidate a');
+});
+
+test('nobody is told the names of keys that are not his', async () => {
+  await say(reader, 'CLIENT TRACKING ON BCAST');
+  access.setUsers([
+    { name: 'default', role: 'read', prefixes: [Buffer.from('shop:')], passwords: [], needsNoPassword: true },
+  ]);
+  for (const key of ['bank:1', 'shop:1']) port.watch.onChanged(Buffer.from(key));
+  expect(await say(reader)).toBe('invalidate shop:1');
+});
+
+test.each(['PREFIX a', 'BCAST OPTIN', 'BCAST PREFIX a PREFIX ab', 'REDIRECT 99', 'REDIRECT'])(
+  '%s is refused',
+  async (words) => {
+    expect(await say(reader, `CLIENT TRACKING ON ${words}`, 'CLIENT GETREDIR')).toMatch(/^-ERR .* :-1$/);
+  },
+);
+
+test('who wants no replies gets what is pushed all the same', async () => {
+  const silent = ['CLIENT REPLY OFF', 'GET a', 'INCR a', 'NONSENSE', 'CLIENT REPLY ON'];
+  expect(await say(reader, 'CLIENT TRACKING ON', ...silent)).toBe('invalidate a');
+  expect(await say(reader, 'CLIENT REPLY SKIP', 'INCR a', 'INCR a')).toBe(':3');
+});

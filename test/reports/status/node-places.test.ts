@@ -1,0 +1,45 @@
+import { expect, test } from 'vitest';
+import { heirsOf, partOf } from '../../../src/reports/status/node-places.js';
+import { applyAll, life, newMap } from '../../cluster/some-maps.js';
+import type { NodeReport } from '../../../src/reports/cluster-report.js';
+import { clusterOf, DOWN, eccOf, reportOf } from '../../cli/some-reports.js';
+
+const MAP = newMap(2, 1);
+
+test('a node that is up leads its data positions and holds a place in every group', () => {
+  expect(partOf(clusterOf(MAP), 'n2')).toEqual({ led: 2, held: 3 });
+});
+
+test('what others lead for it is not its own, and a node that is down or unknown has nothing to hand over', () => {
+  const without = applyAll(MAP, [{ type: 'remove', group: 0, epoch: 1, member: life(2) }]);
+  expect(partOf(clusterOf(without), 'n2')).toEqual({ led: 1, held: 2 });
+  expect(partOf(clusterOf(MAP, { 2: DOWN }), 'n2')).toEqual({ led: 0, held: 0 });
+  expect(partOf(clusterOf(MAP), 'n9')).toEqual({ led: 0, held: 0 });
+  expect(partOf(clusterOf(undefined), 'n2')).toEqual({ led: 0, held: 0 });
+});
+
+test('before places are counted, the first node that is up and holds none gets all of them', () => {
+  const report = clusterOf(MAP);
+  const spares = [reportOf(5, 'ecc'), reportOf(4, 'ecc', DOWN), reportOf(6, 'ecc')];
+  const more = { ...report, nodes: [...report.nodes, ...spares] };
+  expect(heirsOf(report, 'n2')).toEqual({ nodes: [], withoutRoom: 0 });
+  expect(heirsOf(more, 'n2')).toEqual({ nodes: ['n5'], withoutRoom: 0 });
+  expect(heirsOf(more, 'n5')).toEqual({ nodes: [], withoutRoom: 0 });
+  expect(heirsOf(clusterOf(undefined), 'n2')).toEqual({ nodes: [], withoutRoom: 0 });
+});
+
+test('afterwards whoever has room gets some, and the rest waits', () => {
+  const withRoom = (number: number, mostPlaces: number) =>
+    reportOf(number, 'ecc', { ecc: eccOf(number, { mostPlaces }) });
+  const heirs = (...others: NodeReport[]) => {
+    const report = clusterOf(MAP);
+    return heirsOf({ ...report, clusterVersion: 2, nodes: [...report.nodes, ...others] }, 'n2');
+  };
+  expect(heirs(withRoom(4, 3), withRoom(5, 3))).toEqual({ nodes: ['n4', 'n5'], withoutRoom: 0 });
+  expect(heirs(withRoom(4, 1), withRoom(5, 0))).toEqual({ nodes: ['n4'], withoutRoom: 2 });
+  // It says that what it has does not fit.
+  const paused = reportOf(4, 'ecc', { ecc: eccOf(4, { mostPlaces: 3, refillPauseMs: 900 }) });
+  expect(heirs(paused)).toEqual({ nodes: [], withoutRoom: 3 });
+  // Nobody is outside the groups: that is no lack of room.
+  expect(heirs()).toEqual({ nodes: [], withoutRoom: 0 });
+});

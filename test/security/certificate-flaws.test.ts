@@ -1,0 +1,75 @@
+/** Certificates that others refuse: who says why, and to whom. */
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { GrpcPeerTransport } from '../../src/grpc/peer-transport.js';
+import { PeerServer } from '../../src/grpc/peer-server.js';
+import { flawOf } from '../../src/security/certificate-flaws.js';
+import { protect, type Security } from '../../src/security/node-security.js';
+import { NULL_LOGGER } from '../../src/base/log.js';
+import { speaker } from '../cluster/some-members.js';
+import { TestAuthority } from '../support/certificates.js';
+
+/** As public authorities make them. */
+const FOR_SERVERS_ONLY = `-----BEGIN CERTIFICATE-----
+MIIBIjCByKADAgECAgEBMAoGCCqGSM49BAMCMA0xCzAJBgNVBAMMAm4xMCAXDTIw
+MDEwMTAwMDAwMFoYDzIxMjAwMTAxMDAwMDAwWjANMQswCQYDVQQDDAJuMTBZMBMG
+ByqGSM49AgEGCCqGSM49AwEHA0IABFyZWmti/XcybvLuaBQ3IxP4M8teKK+zolY2
+4YtOkBZ+xn/GCzOvZJcib+BlkUTzOKRP3zQcmNXa8FmoI+2OBIOjFzAVMBMGA1Ud
+JQQMMAoGCCsGAQUFBwMBMAoGCCqGSM49BAMCA0kAMEYCIQCYjUrWG8sWGXvAoewD
+zEC3ogU/vk4hUnsaESoEgLKTpQIhANeXe69J4YeI8dI8HTFfZ7IfxWfpnlDv10CO
+j9BU7Tkq
+-----END CERTIFICATE-----`;
+
+const PROTOCOL = { protocols: ['h2'], refusal: '' };
+let authority: TestAuthority;
+beforeAll(async () => {
+  authority = await TestAuthority.make();
+});
+afterAll(() => authority.remove());
+
+test('one that is for servers only is none for a node, which is a client of the others, too', () => {
+  expect(flawOf(FOR_SERVERS_ONLY, Date.now())).toMatch(/^is for another purpose: nodes need one for servers and/);
+});
+
+test('one is good from its first day to its last', async () => {
+  const { cert } = await authority.sign('n1', { isNode: true, days: 1 });
+  const now = Date.now();
+  expect([-100, 0, 2].map((days) => flawOf(cert, now + days * 86_400_000))).toEqual([
+    'is not valid yet; look at the clocks',
+    undefined,
+    'has expired',
+  ]);
+});
+
+describe('between two nodes, one of which has an expired one', () => {
+  const lines: string[] = [];
+  const node = async (name: string, days: number): Promise<Security> => {
+    const files = await authority.files(name, { days });
+    return protect(
+      { takesPlain: false, clients: files, nodes: { by: 'certificate', files, hasOwnAuthority: false } },
+      {
+        logger: { ...NULL_LOGGER, warn: (_, line) => void lines.push(line) },
+        onRefused: () => undefined,
+        clusterVersion: () => 2,
+      },
+    );
+  };
+
+  /** What `from` is told when it greets `to`. */
+  async function greet(from: Security, to: Security): Promise<unknown> {
+    const server = new PeerServer(NULL_LOGGER, undefined, to.guardNodes(PROTOCOL));
+    const port = await server.listen('127.0.0.1:0');
+    const transport = new GrpcPeerTransport(from.dialer);
+    transport.serve({ speaker: () => speaker('n1') } as Parameters<typeof transport.serve>[0]);
+    const told = await transport.hello(`127.0.0.1:${port}`, 5_000).catch(String);
+    await server.close();
+    return told;
+  }
+
+  test('both say which, and why', async () => {
+    const [good, old] = await Promise.all([node('n1', 50), node('n2', -1)]);
+    expect(await greet(old, good)).toMatch(/ it refuses the certificate of this end, which has expired$/);
+    expect(lines).toEqual(['a connection was refused: the certificate of n2 has expired']);
+    expect(await greet(good, old)).toMatch(/ no safe connection: its certificate has expired$/);
+    for (const one of [good, old]) one.close();
+  });
+});

@@ -1,0 +1,136 @@
+/** Connections that stand while a node learns which users there are, or while these change. Programs say who they are once for each connection. */
+import { afterEach, describe, expect, test } from 'vitest';
+import { ClientServer } from '../../src/grpc/client-server.js';
+import { LargeValueBudgets } from '../../src/grpc/session-uploads.js';
+import { PasswordLogins } from '../../src/security/logins.js';
+import { hashPassword } from '../../src/security/passwords.js';
+import { NULL_LOGGER } from '../../src/base/log.js';
+import type { User } from '../../src/cluster/users.js';
+import { DcacheClient } from '../../src/index.js';
+import { Access } from '../../src/service/access.js';
+import type { KvReply, KvRequest } from '../../src/store/requests.js';
+import { FakeCache, NO_ADMIN } from '../support/fake-cache.js';
+import { FakeRedisPort } from '../support/fake-redis-port.js';
+
+const PASSWORD = 'right';
+
+/** Its hash is another one each time. */
+async function shop(password = PASSWORD): Promise<User> {
+  const passwords = [await hashPassword(password)];
+  return { name: 'shop', role: 'write', prefixes: [], passwords, needsNoPassword: false };
+}
+
+const SILENT_USER: User = { name: 'default', role: 'write', prefixes: [], passwords: [], needsNoPassword: true };
+
+function newAccess(...known: (readonly User[])[]): Access {
+  const logins = new PasswordLogins({
+    logger: NULL_LOGGER,
+    nowMs: () => 0,
+    pause: () => Promise.resolve(),
+    onFailed: () => undefined,
+  });
+  const access = new Access(logins, false);
+  for (const users of known) access.setUsers(users);
+  return access;
+}
+
+const answer = ({ type }: KvRequest): Promise<KvReply> => {
+  if (type === 'get') return Promise.resolve({ type, value: Buffer.from('x'), version: 1 });
+  return Promise.resolve({ type: 'set', applied: true, version: 1, old: null });
+};
+
+const opened: (() => Promise<void>)[] = [];
+afterEach(async () => {
+  for (const close of opened.splice(0).reverse()) await close();
+});
+
+async function redisPort(access: Access): Promise<FakeRedisPort> {
+  const port = await FakeRedisPort.open(answer, access);
+  opened.push(() => port.close());
+  return port;
+}
+
+/** A program that names itself, at a node whose users are these. */
+async function programAt(access: Access): Promise<DcacheClient> {
+  const { service } = new FakeCache(answer, undefined, access);
+  const server = new ClientServer(service, NO_ADMIN, new LargeValueBudgets(), NULL_LOGGER);
+  const endpoints = [`127.0.0.1:${await server.listen('127.0.0.1:0')}`];
+  const client = new DcacheClient({ endpoints, user: 'shop', password: PASSWORD });
+  opened.push(
+    () => server.close(0),
+    () => client.close(),
+  );
+  return client;
+}
+
+describe('while a node does not know yet which users there are', () => {
+  test('Redis clients wait, whatever they ask', async () => {
+    const access = newAccess();
+    const port = await redisPort(access);
+    const [silent, named, greeting] = await Promise.all([port.connect(), port.connect(), port.connect()]);
+    const replies = Promise.all([
+      silent.ask('SET', 'a', '1'),
+      named.ask('AUTH', 'shop', PASSWORD),
+      greeting.ask('HELLO', '2', 'AUTH', 'shop', PASSWORD),
+    ]);
+    access.setUsers([SILENT_USER, await shop()]);
+    const [set, auth, hello] = await replies;
+    expect([set, auth]).toEqual(['+OK\r\n', '+OK\r\n']);
+    expect(hello).toMatch(/^\*14\r\n/);
+  });
+
+  test.each([
+    ['there are some', async () => [await shop()]],
+    ['there are none', () => Promise.resolve([])],
+  ])('so does a program that names itself: %s', async (_, users) => {
+    const access = newAccess();
+    const asked = (await programAt(access)).get('a');
+    access.setUsers(await users());
+    expect(await asked).toBe('x');
+  });
+});
+
+describe('when users change', () => {
+  test('a program that named itself before there were some goes on', async () => {
+    const access = newAccess([]);
+    const program = await programAt(access);
+    await program.set('a', '1');
+    access.setUsers([await shop()]);
+    await program.set('a', '2');
+  });
+
+  test('a program goes on where its user has been made anew with the same password, and not with another', async () => {
+    const access = newAccess([await shop()]);
+    const program = await programAt(access);
+    await program.set('a', '1');
+    access.setUsers([await shop()]);
+    await program.set('a', '2');
+    access.setUsers([await shop('another')]);
+    await expect(program.set('a', '3')).rejects.toMatchObject({ code: 'NOT_AUTHENTICATED', outcome: 'not-done' });
+  });
+
+  test('clients that send a password which nobody asks for go on as the user default', async () => {
+    const access = newAccess([]);
+    const port = await redisPort(access);
+    const [old, young, terse] = await Promise.all([port.connect(), port.connect(), port.connect()]);
+    expect(await old.ask('AUTH', 'default', 'any')).toBe('+OK\r\n');
+    access.setUsers([SILENT_USER, await shop()]);
+    expect(await young.ask('AUTH', 'default', 'any')).toBe('+OK\r\n');
+    expect(await terse.ask('AUTH', 'any')).toMatch(/^-ERR AUTH <password> called without any password configured/);
+    for (const client of [old, young, terse]) expect(await client.ask('SET', 'a', '1')).toBe('+OK\r\n');
+  });
+
+  test.each([
+    ['that was let in with any password', ['AUTH', 'default', 'any']],
+    ['that was told that there are none', ['AUTH', 'any']],
+  ])('a Redis connection %s ends, so that its client names itself anew', async (_, auth) => {
+    const access = newAccess([]);
+    const port = await redisPort(access);
+    const [named, silent] = await Promise.all([port.connect(), port.connect()]);
+    await named.ask(...auth);
+    access.setUsers([await shop()]);
+    named.send('SET a 1\r\n');
+    expect(await named.rest()).toBe('');
+    expect(await silent.ask('SET', 'a', '1')).toMatch(/^-NOAUTH/);
+  });
+});

@@ -1,0 +1,30 @@
+/** How much of a store is moved and left dead while it is written to, and once nobody writes any more. */
+import { expect, it } from 'vitest';
+import { Prng } from '../../../src/base/prng.js';
+import { STANDARD_LAYOUT } from '../../../src/store/layout.js';
+import type { SegmentStore } from '../../../src/store/segment-store.js';
+import { bytes, patterned, smallStore } from '../store-fixture.js';
+
+const KEYS = 400;
+const deadBytes = ({ partition }: SegmentStore): number => partition.table.writtenBytes - partition.table.liveBytes;
+
+it('a small store that is cleaned at rest moves little while it is written to, and gives the memory back then', () => {
+  const atOnce = smallStore({ layout: STANDARD_LAYOUT });
+  const atRest = smallStore({ layout: STANDARD_LAYOUT, cleansAtRest: true });
+  let mostDead = 0;
+  for (const store of [atOnce, atRest]) {
+    const prng = new Prng(1);
+    for (let i = 0; i < KEYS; i++) store.set(bytes(`key-${i}`), patterned(100, i), i, 0);
+    for (let i = KEYS; i < 20 * KEYS; i++) {
+      store.set(bytes(`key-${prng.below(KEYS)}`), patterned(100, i), i, 0);
+      if (store === atRest) mostDead = Math.max(mostDead, deadBytes(store));
+    }
+  }
+  expect(atRest.cleaner.movedBytes).toBeLessThan(atOnce.cleaner.movedBytes / 4);
+  // What may be dead, and the segment that is being cleaned.
+  expect(mostDead).toBeLessThan(64 * 1024);
+
+  while (atRest.cleaner.stepInOne(100_000));
+  expect(deadBytes(atRest)).toBeLessThan(0.2 * atRest.partition.table.liveBytes);
+  for (let i = 0; i < KEYS; i++) expect(atRest.lookUp(bytes(`key-${i}`), 0)).toBe('hit');
+});
