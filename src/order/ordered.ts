@@ -16,6 +16,8 @@ import { encodeChild, Page, withNumbers } from './page.js';
 /** Where pages are kept. To get one it may have to ask somebody, whoever that is. */
 export interface PageStore<Question, Answer> {
   get(name: string): Generator<Question, Uint8Array | undefined, Answer>;
+  /** These are about to be wanted: to ask for many at once is cheaper. */
+  read?(names: readonly string[]): Generator<Question, void, Answer>;
   set(name: string, value: Uint8Array): void;
   delete(name: string): void;
 }
@@ -30,6 +32,12 @@ export interface OrderedOptions {
 }
 
 const PAGE_BYTES = 1024;
+/** Elements for which reading ahead pays. */
+const WORTH_READING_AHEAD = 256;
+/** At a time: whoever is asked may let others have their turn. */
+const MOST_READ_AHEAD = 2_000;
+/** A page with fewer may have large ones: it is read when it is needed. */
+const SMALL_ELEMENTS = 4;
 const ROOT = 'r';
 const PAGE = 'p';
 
@@ -78,11 +86,32 @@ export class Ordered<Question, Answer> {
   *slice(from: number, to: number): Generator<Question, Uint8Array[], Answer> {
     const found: Uint8Array[] = [];
     const end = Math.min(to, this.count);
-    for (let place = Math.max(0, from); place < end;) {
+    for (let place = Math.max(0, from), readUpTo = place; place < end;) {
+      if (place >= readUpTo && end - place >= WORTH_READING_AHEAD) {
+        readUpTo = Math.min(end, place + MOST_READ_AHEAD);
+        yield* this.readAhead(place, readUpTo);
+      }
       const { page, index } = yield* this.descend(place, []);
       for (let i = index; i < page.length && place < end; i++, place++) found.push(page.element(i));
     }
     return found;
+  }
+
+  /** Asks for the pages of those places, with one question for all of a branch. */
+  *readAhead(from: number, to: number): Generator<Question, void, Answer> {
+    for (let place = Math.max(0, from); place < Math.min(to, this.count);) {
+      const path: Turn[] = [];
+      place -= (yield* this.descend(place, path)).index;
+      const above = path.at(-1);
+      if (above === undefined || this.store.read === undefined) return;
+      const names: string[] = [];
+      for (let { index } = above; index < above.page.length && place < to; index++) {
+        const [number, count] = [above.page.numberAt(index), above.page.countAt(index)];
+        if (count >= SMALL_ELEMENTS && !this.pages.has(number)) names.push(PAGE + number);
+        place += count;
+      }
+      yield* this.store.read(names);
+    }
   }
 
   /** The page that has the element at `place`, and the place of its first one. Borrowed until the next change. */

@@ -7,6 +7,7 @@
 import { ByteWriter } from '../base/byte-writer.js';
 import { EMPTY_BYTES, toLatin1 } from '../base/bytes.js';
 import { LIMITS } from '../base/limits.js';
+import { LargeMap } from '../base/large-map.js';
 import { type Field, FieldCursor } from '../store/hashes/fields.js';
 import type { Collection } from '../store/collection.js';
 import { copyBytes } from '../store/record.js';
@@ -244,8 +245,8 @@ function* scoredIn(body: DumpReader, scoreOf: () => number): Paced<DumpedValue> 
 
 /** Each member once: else the order would have some that nobody finds. */
 function* sortedSetOf(elements: readonly Element[]): Paced<DumpedValue> {
-  const members = new Set<string>();
-  yield* forEachPaced(elements, ({ bytes }) => members.add(toLatin1(bytes)));
+  const members = new LargeMap<true>();
+  yield* forEachPaced(elements, ({ bytes }) => members.set(toLatin1(bytes), true));
   if (members.size < elements.length) throw badFormat();
   return yield* collectionOf('zset', elements);
 }

@@ -8,7 +8,7 @@ import type { GetRequest, KvReply } from '../store/requests.js';
 
 const CHUNK_BYTES = LIMITS.maxTransactionBytes / 4;
 /** Each may be in a bucket of its own. */
-const CHUNK_FIELDS = 2_000;
+const CHUNK_FIELDS = 600;
 const MOST_TRIES = 3;
 
 /** What one change takes, at most, each. */

@@ -162,3 +162,24 @@ test('sorted elements are found in a high order that loses stretches anywhere, a
   }
   expect(run(fields, options, all)).toEqual(plain);
 });
+
+test('a long stretch is asked for by the branch, and no page beyond it', () => {
+  const asked: (readonly string[])[] = [];
+  const fields = Object.assign(new PlainFields(), {
+    *read(names: readonly string[]): Generator<string, void, unknown> {
+      asked.push(names);
+      yield* names;
+    },
+  });
+  const options = { isSorted: false };
+  const numbers = Array.from({ length: 20_000 }, (_, i) => `element ${i}`);
+  run(fields, options, function* (ordered) {
+    for (const [i, number] of numbers.entries()) yield* ordered.insert(i, Buffer.from(number));
+  });
+  fields.reads = 0;
+  const some = run(fields, options, (ordered) => ordered.slice(5_000, 15_000));
+  expect(some.map(text)).toEqual(numbers.slice(5_000, 15_000));
+  expect(asked.length).toBeLessThan(10);
+  expect(asked.flat().length).toBeGreaterThan(fields.reads - 15);
+  expect(asked.flat().length).toBeLessThan(fields.reads);
+});

@@ -4,6 +4,7 @@
  */
 import { assert } from '../../base/assert.js';
 import { bytesEqual, fromLatin1 } from '../../base/bytes.js';
+import { LargeMap } from '../../base/large-map.js';
 import type { Ordered } from '../../order/ordered.js';
 import type { Collection } from '../../store/collection.js';
 import type { Field } from '../../store/hashes/fields.js';
@@ -19,11 +20,12 @@ export type Steps<Result> = Generator<KeyRequest | undefined, Result, KeyAnswer>
 export type Order = Ordered<KeyRequest | undefined, KeyAnswer>;
 
 /** What an order needs of them. */
-export type Fields = Pick<CollectionDraft, 'get' | 'set' | 'delete'>;
+export type Fields = Pick<CollectionDraft, 'get' | 'read' | 'set' | 'delete'>;
 
 /** Those whose names begin like that, known by the rest. */
 export const fieldsWith = (draft: Fields, prefix: string): Fields => ({
   get: (name) => draft.get(prefix + name),
+  read: (names) => draft.read(names.map((name) => prefix + name)),
   set: (name, value) => draft.set(prefix + name, value),
   delete: (name) => draft.delete(prefix + name),
 });
@@ -71,8 +73,8 @@ export class CollectionDraft {
   readonly key: Uint8Array;
   readonly of: Collection;
   /** By name, in Latin-1; undefined: there is no such field. */
-  private readonly fields = new Map<string, Uint8Array | undefined>();
-  private readonly changed = new Set<string>();
+  private readonly fields = new LargeMap<Uint8Array | undefined>();
+  private readonly changed = new LargeMap<true>();
   private readonly shelf: Shelf | undefined;
   /** The shelf's count when this had all of its changes, and no others. */
   private knownCount: number | undefined;
@@ -103,12 +105,12 @@ export class CollectionDraft {
 
   set(name: string, value: Uint8Array): void {
     this.fields.set(name, value);
-    this.changed.add(name);
+    this.changed.set(name, true);
   }
 
   delete(name: string): void {
     this.fields.set(name, undefined);
-    this.changed.add(name);
+    this.changed.set(name, true);
   }
 
   /** What is new first: a collection without fields ends, and its time to live with it. */
@@ -116,8 +118,8 @@ export class CollectionDraft {
     const { changed } = this;
     if (changed.size === 0) return;
     const changes: Changes = { fields: [], names: [] };
-    if (changed.size > ITEMS_A_PIECE) yield* forEachPaced(changed, (name) => this.addTo(changes, name));
-    else for (const name of changed) this.addTo(changes, name);
+    if (changed.size > ITEMS_A_PIECE) yield* forEachPaced(changed.keys(), (name) => this.addTo(changes, name));
+    else for (const name of changed.keys()) this.addTo(changes, name);
     changed.clear();
     const wasCurrent = this.knownCount === this.shelf?.changeCount;
     // A request may be refused.

@@ -1,6 +1,7 @@
 /** Collections without a store: their fields are at hand, as in a dump, or before they are written. */
 import { assert } from '../../base/assert.js';
 import { EMPTY_BYTES, toLatin1 } from '../../base/bytes.js';
+import { LargeMap } from '../../base/large-map.js';
 import { eachFieldIn, type Field } from '../../store/hashes/fields.js';
 import { encodeValues } from '../../store/hashes/hash-answers.js';
 import type { KeyRequest } from '../../store/requests.js';
@@ -20,7 +21,7 @@ export interface Element {
 type OfElements = 'set' | 'list' | 'zset';
 
 /** By name, in Latin-1. */
-type Fields = Map<string, Uint8Array>;
+type Fields = LargeMap<Uint8Array>;
 
 /** Of a list, in their order. @param fields as fields.ts has them */
 export function* elementsIn(of: OfElements, fields: Uint8Array): Paced<readonly Element[]> {
@@ -58,7 +59,7 @@ export function* fieldsOfNew(of: OfElements, elements: readonly Element[]): Pace
 
 /** What carries out steps that read the collection with these fields. @param all as fields.ts has them */
 export function* readerOf(all: Uint8Array): Paced<<Result>(work: () => Steps<Result>) => Paced<Result>> {
-  const known: Fields = new Map();
+  const known: Fields = new LargeMap();
   yield* forEachPaced(eachFieldIn(all), ({ name, value }) => known.set(toLatin1(name), value));
   return (work) => run(work, (request) => answerTo(request, known));
 }
@@ -74,14 +75,18 @@ export function* fieldsMadeBy(work: () => Steps<void>): Paced<readonly Field[]> 
   return fields;
 }
 
-/** Requests that are answered between two pauses. */
+/** Pages that are read between two pauses. */
 const PAGES_A_PIECE = 50;
 
 function* run<Result>(work: () => Steps<Result>, answer: (request: KeyRequest) => KeyAnswer): Paced<Result> {
   const steps = work();
   let next = steps.next();
-  for (let count = 1; next.done !== true; count++) {
-    if (next.value === undefined || count % PAGES_A_PIECE === 0) yield;
+  for (let pages = 0; next.done !== true;) {
+    pages += next.value?.type === 'get' && next.value.hash?.type === 'fields' ? next.value.hash.names.length : 1;
+    if (next.value === undefined || pages >= PAGES_A_PIECE) {
+      pages = 0;
+      yield;
+    }
     next = steps.next(next.value === undefined ? NOTHING : answer(next.value));
   }
   return next.value;

@@ -99,6 +99,8 @@ export class List {
       if (read < pausesAt) continue;
       pausesAt = read + ITEMS_A_PIECE;
       yield;
+      const next = from === 'left' ? read : this.length - pausesAt;
+      if (found.length < count && read < last) yield* this.order.readAhead(next, next + ITEMS_A_PIECE);
     }
     return found.slice(0, count);
   }

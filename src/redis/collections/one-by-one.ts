@@ -5,6 +5,7 @@
 import { assert } from '../../base/assert.js';
 import { bytesEqual, EMPTY_BYTES, toLatin1 } from '../../base/bytes.js';
 import { LIMITS } from '../../base/limits.js';
+import { LargeMap } from '../../base/large-map.js';
 import type { Ask } from '../../service/ask.js';
 import { changesTooFast } from '../../service/whole-collections.js';
 import type { Collection } from '../../store/collection.js';
@@ -75,7 +76,7 @@ async function sourceOf(ask: Ask, key: Uint8Array, of: Collection, pace: Pace): 
   const answer = await ask({ type: 'get', key, hash: { type: 'all', of }, pin: true });
   const all =
     answer.type === 'pinned' ? await pace.through(joined(answer.value)) : answer.type === 'get' && answer.value;
-  const fields = new Map<string, Uint8Array>();
+  const fields = new LargeMap<Uint8Array>();
   const take = ({ name, value }: Field): unknown => fields.set(toLatin1(name), value);
   await pace.through(forEachPaced(eachFieldIn(all || EMPTY_BYTES), take));
   return (names) => encodeValues(names.map((name) => fields.get(toLatin1(name))));

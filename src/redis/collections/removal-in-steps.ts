@@ -11,7 +11,7 @@ import { messagesIn } from '../scripts/published.js';
 import { type CourseRow, courseCommand } from './collection-command.js';
 
 /** Elements: each may have a page of its own. */
-export const A_STEP = 500;
+export const A_STEP = 250;
 
 export interface Removal {
   /** In Lua: removes some of those that the command would at that moment, and tells how many. `ARGV` are the words behind the key. */

@@ -1,5 +1,6 @@
 /** Commands for sets: hashes whose fields have no values. */
 import { EMPTY_BYTES, fromLatin1, toLatin1 } from '../../base/bytes.js';
+import { LargeMap } from '../../base/large-map.js';
 import type { KvAnswer } from '../../service/ask.js';
 import { FieldCursor } from '../../store/hashes/fields.js';
 import { valuesIn } from '../../store/hashes/hash-answers.js';
@@ -113,23 +114,23 @@ function* move(args: readonly Buffer[]): Course {
 }
 
 /** Members in Latin-1. */
-type Combine = (sets: readonly ReadonlySet<string>[]) => Paced<Iterable<string>>;
+type Combine = (sets: readonly LargeMap<true>[]) => Paced<Iterable<string>>;
 
 const union: Combine = function* (sets) {
-  const all = new Set<string>();
-  for (const set of sets) yield* forEachPaced(set, (member) => all.add(member));
-  return all;
+  const all = new LargeMap<true>();
+  for (const set of sets) yield* forEachPaced(set.keys(), (member) => all.set(member, true));
+  return all.keys();
 };
-const difference: Combine = ([first = new Set<string>(), ...others]) =>
-  filterPaced(first, (member) => !others.some((set) => set.has(member)));
-const intersection: Combine = ([first = new Set<string>(), ...others]) =>
-  filterPaced(first, (member) => others.every((set) => set.has(member)));
+const difference: Combine = ([first = new LargeMap<true>(), ...others]) =>
+  filterPaced(first.keys(), (member) => !others.some((set) => set.has(member)));
+const intersection: Combine = ([first = new LargeMap<true>(), ...others]) =>
+  filterPaced(first.keys(), (member) => others.every((set) => set.has(member)));
 
 function* combined(keys: readonly Buffer[], combine: Combine): Steps<Uint8Array[]> {
-  const sets: Set<string>[] = [];
+  const sets: LargeMap<true>[] = [];
   for (const key of keys) {
-    const set = new Set<string>();
-    yield* forEachPaced(yield* readAll(key), (member) => set.add(toLatin1(member)));
+    const set = new LargeMap<true>();
+    yield* forEachPaced(yield* readAll(key), (member) => set.set(toLatin1(member), true));
     sets.push(set);
   }
   return yield* mapPaced(yield* combine(sets), fromLatin1);

@@ -1,5 +1,6 @@
 /** Commands that make one sorted set of several. Sets take part as well: each of their members has the score 1. */
 import { fromLatin1, toLatin1 } from '../../base/bytes.js';
+import { LargeMap } from '../../base/large-map.js';
 import {
   arg,
   type Command,
@@ -27,7 +28,7 @@ const READ: readonly CommandFlag[] = ['readonly', 'movablekeys'];
 const WRITE: readonly CommandFlag[] = ['write', 'denyoom', 'movablekeys'];
 
 /** By members, in Latin-1. Infinity times 0 is NaN. */
-type Scores = ReadonlyMap<string, number>;
+type Scores = LargeMap<number>;
 type Aggregate = (one: number, other: number) => number;
 type Combine = (sources: readonly Scores[], aggregate: Aggregate) => Paced<Scores>;
 
@@ -44,7 +45,7 @@ const AGGREGATES: ReadonlyMap<string, Aggregate> = new Map([
 const smallestFirst = (sources: readonly Scores[]): readonly Scores[] => [...sources].sort((a, b) => a.size - b.size);
 
 const union: Combine = function* (sources, aggregate) {
-  const all = new Map<string, number>();
+  const all = new LargeMap<number>();
   for (const source of smallestFirst(sources)) {
     yield* forEachPaced(source, ([member, score]) => {
       const known = all.get(member);
@@ -55,8 +56,8 @@ const union: Combine = function* (sources, aggregate) {
 };
 
 const intersection: Combine = function* (sources, aggregate) {
-  const [first = new Map<string, number>(), ...others] = smallestFirst(sources);
-  const common = new Map<string, number>();
+  const [first = new LargeMap<number>(), ...others] = smallestFirst(sources);
+  const common = new LargeMap<number>();
   yield* forEachPaced(first, ([member, score]) => {
     const scores = others.flatMap((other) => other.get(member) ?? []);
     if (scores.length < others.length) return;
@@ -66,8 +67,8 @@ const intersection: Combine = function* (sources, aggregate) {
   return common;
 };
 
-const difference: Combine = function* ([first = new Map<string, number>(), ...others]) {
-  const left = new Map<string, number>();
+const difference: Combine = function* ([first = new LargeMap<number>(), ...others]) {
+  const left = new LargeMap<number>();
   yield* forEachPaced(first, ([member, score]) => others.some((other) => other.has(member)) || left.set(member, score));
   return left;
 };
@@ -130,7 +131,7 @@ function* combined(
   for (const [i, key] of keys.entries()) {
     const members = yield* membersOf(key);
     const weight = weights[i] ?? 1;
-    const scores = new Map<string, number>();
+    const scores = new LargeMap<number>();
     yield* forEachPaced(members, ({ member, score }) => scores.set(toLatin1(member), weight * score));
     sources.push(scores);
   }

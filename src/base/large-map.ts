@@ -1,0 +1,61 @@
+/**
+ * A map by strings that grows without a pause. A Map doubles its table in one go, which takes 50 ms at a quarter of a million entries, and twice as long each
+ * time; here what comes after the first few thousand is spread over many. Entries keep the order in which they came, and none is taken out.
+ */
+
+const FIRST_ENTRIES = 16_384;
+/** A power of two. */
+const PARTS = 256;
+
+export class LargeMap<Value> implements Iterable<[string, Value]> {
+  private readonly first = new Map<string, Value>();
+  private later: { readonly parts: readonly Map<string, Value>[]; readonly keys: string[] } | undefined;
+
+  get size(): number {
+    return this.first.size + (this.later?.keys.length ?? 0);
+  }
+
+  has(key: string): boolean {
+    return this.mapOf(key).has(key);
+  }
+
+  get(key: string): Value | undefined {
+    return this.mapOf(key).get(key);
+  }
+
+  set(key: string, value: Value): void {
+    if (this.first.size === FIRST_ENTRIES)
+      this.later ??= { parts: Array.from({ length: PARTS }, () => new Map()), keys: [] };
+    const map = this.mapOf(key);
+    const { size } = map;
+    map.set(key, value);
+    if (map !== this.first && map.size > size) this.later?.keys.push(key);
+  }
+
+  clear(): void {
+    this.first.clear();
+    this.later = undefined;
+  }
+
+  keys(): Iterable<string> {
+    return this.later === undefined ? this.first.keys() : this.allKeys();
+  }
+
+  *[Symbol.iterator](): Iterator<[string, Value]> {
+    for (const key of this.keys()) yield [key, this.get(key) as Value];
+  }
+
+  private *allKeys(): Iterable<string> {
+    yield* this.first.keys();
+    yield* this.later?.keys ?? [];
+  }
+
+  /** The one that has the key, or would get it. */
+  private mapOf(key: string): Map<string, Value> {
+    const { first, later } = this;
+    if (later === undefined || first.has(key)) return first;
+    let hash = 0;
+    for (let i = 0; i < key.length; i++) hash = Math.imul(hash ^ key.charCodeAt(i), 0x01000193);
+    return later.parts[(hash >>> 16) & (PARTS - 1)] ?? first;
+  }
+}
