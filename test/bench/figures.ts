@@ -6,6 +6,7 @@
  *   --rounds=5 --ms=1000       of each client with each kind of load
  *   --mode=raft                three nodes of raft mode, and Redis with `appendfsync always`
  *   --beside=FOLDER            another build of dcache as well: a built clone, or an installed package
+ *   --alone                    without the other systems
  *   --loads=1,8,64,16          some of them; 16: the pipelines
  */
 import { resolve } from 'node:path';
@@ -28,6 +29,7 @@ const { values: flags } = parseArgs({
     rounds: { type: 'string', default: '5' },
     ms: { type: 'string', default: '1000' },
     mode: { type: 'string', default: 'ecc' },
+    alone: { type: 'boolean', default: false },
     beside: { type: 'string' },
     loads: { type: 'string', default: '1,8,64,16' },
   },
@@ -158,6 +160,13 @@ async function openDcache(name: string, opened: (() => Promise<unknown>)[], fold
 async function open(signal: AbortSignal, opened: (() => Promise<unknown>)[]): Promise<Way[]> {
   const ways = await openDcache('dcache', opened);
   if (flags.beside !== undefined) ways.push(...(await openDcache('other build', opened, flags.beside)));
+  if (!flags.alone) ways.push(...(await openRivals(signal, opened)));
+  opened.unshift(...ways.map((way) => () => way.close()));
+  return ways;
+}
+
+async function openRivals(signal: AbortSignal, opened: (() => Promise<unknown>)[]): Promise<Way[]> {
+  const ways: Way[] = [];
   if (redisVersion() !== undefined) {
     for (const replicas of [0, 1]) {
       const servers = await startRedisServers(replicas, signal, undefined, MODE === 'raft' ? ON_DISK : []);
@@ -168,7 +177,6 @@ async function open(signal: AbortSignal, opened: (() => Promise<unknown>)[]): Pr
   }
   if (MODE === 'ecc' && memcachedVersion() !== undefined) ways.push(byContender(await startMemcached(signal)));
   if (etcdVersion() !== undefined) ways.push(byContender(await EtcdCluster.start(3, signal)));
-  opened.unshift(...ways.map((way) => () => way.close()));
   return ways;
 }
 

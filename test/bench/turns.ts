@@ -3,8 +3,9 @@
  * not get round to its heartbeats in time is taken out. Linux only. Options:
  *
  *   --mode=ecc|raft  --nodes=3  --keys=300000
- *   --clients=1      that set and get a key every 5 ms meanwhile
- *   --only=NAME      trials whose names have that in them
+ *   --clients=1      that set and get a key meanwhile
+ *   --pause-ms=5     of each of them between two requests; with 0 they show what the nodes can take
+ *   --only=PATTERN   trials whose names match
  */
 import { once } from 'node:events';
 import { existsSync, readFileSync, rmSync } from 'node:fs';
@@ -21,6 +22,7 @@ const { values: options } = parseArgs({
     mode: { type: 'string', default: 'ecc' },
     nodes: { type: 'string', default: '3' },
     clients: { type: 'string', default: '1' },
+    'pause-ms': { type: 'string', default: '5' },
     keys: { type: 'string', default: '300000' },
     only: { type: 'string', default: '' },
   },
@@ -151,6 +153,7 @@ const TRIALS: readonly Trial[] = [
 interface Meanwhile {
   readonly longestMs: number;
   readonly failed: number;
+  readonly perSecond: number;
 }
 
 const told: Record<string, Record<string, number | string>> = {};
@@ -161,7 +164,7 @@ try {
     workerData: Array.from({ length: Number(options.clients) }, (_, i) => redisOf(`n${1 + ((i + 2) % nodes)}`)),
   });
   let there = '';
-  for (const { name, on, act, ends } of TRIALS.filter(({ name }) => name.includes(options.only))) {
+  for (const { name, on, act, ends } of TRIALS.filter(({ name }) => new RegExp(options.only).test(name))) {
     if (there !== on) {
       await redis.flushall();
       await CONTENTS[on](redis);
@@ -172,7 +175,7 @@ try {
     const epochs = async (): Promise<string> =>
       JSON.stringify((await cluster.status('n1'))?.map?.groups.map(({ epoch }) => epoch));
     const before = await epochs();
-    others.postMessage('begin');
+    others.postMessage({ pauseMs: Number(options['pause-ms']) });
     const beganMs = performance.now();
     const error = await act(redis).then(
       () => '',
@@ -184,12 +187,13 @@ try {
     const lines = existsSync(turns) ? readFileSync(turns, 'utf8').trim().split('\n') : [];
     const longest = Math.max(0, ...lines.map((line) => Number(line.split(' ')[1])));
     others.postMessage('end');
-    const [{ longestMs, failed }] = (await once(others, 'message')) as [Meanwhile];
+    const [{ longestMs, failed, perSecond }] = (await once(others, 'message')) as [Meanwhile];
     const changed = before === (await epochs()) ? '' : 'groups changed';
     told[name] = {
       'answer ms': tookMs,
       'longest turn ms': longest,
       'others wait ms': longestMs,
+      'they ask a second': perSecond,
       failed,
       says: error || changed,
     };

@@ -16,18 +16,20 @@ async function ask(redis, number, round) {
     const beganMs = performance.now();
     await (i % 2 === 0 ? redis.set(key, 'v') : redis.get(key)).catch(() => round.failed++);
     round.longestMs = Math.max(round.longestMs, performance.now() - beganMs);
-    await new Promise((resolve) => setTimeout(resolve, 5));
+    round.requests++;
+    if (round.pauseMs > 0) await new Promise((resolve) => setTimeout(resolve, round.pauseMs));
   }
 }
 
 let work = Promise.resolve();
 parentPort.on('message', async (what) => {
-  if (what === 'begin') {
-    round = { longestMs: 0, failed: 0, isOver: false };
+  if (what !== 'end') {
+    round = { ...what, beganMs: performance.now(), requests: 0, longestMs: 0, failed: 0, isOver: false };
     work = Promise.all(clients.map((redis, number) => ask(redis, number, round)));
   } else {
     round.isOver = true;
     await work;
-    parentPort.postMessage({ longestMs: Math.round(round.longestMs), failed: round.failed });
+    const perSecond = Math.round((1000 * round.requests) / (performance.now() - round.beganMs));
+    parentPort.postMessage({ longestMs: Math.round(round.longestMs), failed: round.failed, perSecond });
   }
 });

@@ -241,12 +241,13 @@ function severalAtOnce({ oracle }: EccMode): readonly Mishap[] {
 }
 
 /** By `cluster stop`, or by signals in any order, as soon as nobody's memory is lost. Some are stopped once more just after they have come back. */
-function allStopped({ oracle }: EccMode): Mishap {
+function allStopped(mode: EccMode): Mishap {
+  const { oracle } = mode;
   const strike = (context: MishapContext): void => {
     const { prng, world } = context;
     const soon = (withinMs: number, task: () => void): void =>
       void world.time.after(prng.between(0, withinMs), () => {
-        if (world.time.nowMs < world.parameters.safetyMs) task();
+        if (!mode.isHealed) task();
       });
     if (!oracle.lacksNobody) return soon(STOP_AGAIN_MS, () => strike(context));
     world.faults.add(ALL_STOPPED);
@@ -259,7 +260,7 @@ function allStopped({ oracle }: EccMode): Mishap {
     };
     let left = living.length;
     const onStopped = (node: SimNode): void => {
-      if (world.time.nowMs >= world.parameters.safetyMs) node.start();
+      if (mode.isHealed) node.start();
       else if (--left === 0) for (const each of living) soon(startWithinMs, () => start(each));
     };
     for (const node of living) {

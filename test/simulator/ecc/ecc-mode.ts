@@ -71,6 +71,8 @@ const { kernel } = chooseKernel();
 export class EccMode implements SimMode, EccCluster {
   readonly faults = ECC_FAULTS;
   readonly mishaps: readonly Mishap[];
+  /** That may be a little before the end of the safety phase, if nothing is due in between. */
+  isHealed = false;
   readonly net: DataNet;
   readonly oracle: LossOracle;
   readonly powerCuts: PowerCuts;
@@ -267,6 +269,7 @@ export class EccMode implements SimMode, EccCluster {
   }
 
   onHealed(): void {
+    this.isHealed = true;
     this.net.heal();
   }
 
