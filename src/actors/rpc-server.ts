@@ -71,7 +71,10 @@ function versionFor(request: KvRequest): number {
 /** How long a client that gives no time waits: longer where there is more to do. */
 function patienceWith(request: KvRequest): number {
   if (request.type === 'flush' || isLongScript(request)) return FLUSH_PATIENCE_MS;
-  return Math.ceil(LIMITS.defaultRequestTimeoutMs + requestBytes(request) / SLOWEST_BYTES_A_MS);
+  // These write the whole value anew, and nobody knows here how large it is.
+  const bytes =
+    request.type === 'append' || request.type === 'overwrite' ? LIMITS.maxValueBytes / 2 : requestBytes(request);
+  return Math.ceil(LIMITS.defaultRequestTimeoutMs + bytes / SLOWEST_BYTES_A_MS);
 }
 
 /** Counts what becomes of the requests that the plane is asked, and asks again where that is wanted. */

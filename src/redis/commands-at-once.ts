@@ -1,5 +1,7 @@
 /** Commands of which some decide by what they read, carried out all at once where their keys are: on the node that leads them. */
+import { toLatin1 } from '../base/bytes.js';
 import { DcacheError } from '../base/errors.js';
+import { LIMITS } from '../base/limits.js';
 import type { Ask } from '../service/ask.js';
 import type { Script } from '../store/requests.js';
 import { askProgram } from './programs-in-turn.js';
@@ -25,8 +27,11 @@ export function carryOutAtOnce(
 
 /** The same of commands that are encoded already. */
 export async function askCommands(ask: Ask, keys: readonly Uint8Array[], script: Script): Promise<CommandReplies> {
+  const most = LIMITS.maxTransactionRequests;
+  const named = keys.length <= most ? keys : [...new Map(keys.map((key) => [toLatin1(key), key])).values()];
+  if (named.length > most) return 'tooLarge';
   try {
-    return decodeReplies(await askProgram(ask, keys, script));
+    return decodeReplies(await askProgram(ask, named, script));
   } catch (error) {
     // All that they write is together in one entry of a log.
     if (error instanceof DcacheError && error.code === 'VALUE_TOO_LARGE') return 'tooLarge';

@@ -1,6 +1,7 @@
 /** Commands with several keys: each key is a request of its own, and many go side by side. */
 import { asDcacheError, DcacheError } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
+import { Pace } from './pacing.js';
 
 /**
  * Results in the order of `items`. Waits for all, then rejects with the first failure if there was one. @param drop lets go of what a result
@@ -40,7 +41,10 @@ async function settleEach<Item, Result>(
   const results: Result[] = [];
   const failures: unknown[] = [];
   const step = LIMITS.maxRequestsPerRedisConnection;
+  const pace = new Pace();
   for (let from = 0; from < items.length && failures.length === 0; from += step) {
+    // What this node leads is read at once: nobody else would have a turn.
+    if (from > 0) await pace.pause();
     for (const outcome of await Promise.allSettled(items.slice(from, from + step).map(work))) {
       if (outcome.status === 'fulfilled') results.push(outcome.value);
       else failures.push(outcome.reason);

@@ -11,6 +11,7 @@ import { ALL_KEYS, CommandError, crossSlot, NO_KEYS, type Command, type CommandF
 import { carryOutAtOnce } from './commands-at-once.js';
 import { forEachKey } from './many-keys.js';
 import { failureReply } from './outcomes.js';
+import { Pace } from './pacing.js';
 import { tellReplies, type Plan } from './plan.js';
 import type { QueuedCommand, RedisClient, Transaction } from './redis-client.js';
 import { OK, releaseRedisReply, type Reply } from './replies.js';
@@ -47,6 +48,8 @@ function stepOf(queued: QueuedCommand): Step {
 async function execute(client: RedisClient): Promise<Reply> {
   const { queued, isBroken, watched } = end(client, 'EXEC');
   if (isBroken) throw new CommandError('EXECABORT Transaction discarded because of previous errors.');
+  // Too many for one step: even to plan them all at once would hold everybody up.
+  if (watched.length === 0 && queued.length > LIMITS.maxTransactionRequests) return inOrder(queued);
   const steps = queued.map(stepOf);
   const requests = steps.flatMap(({ plan }) => plan?.requests ?? []);
   const isAboutKeys = queued.every(({ plan, keys, isOfConnection }) => (plan ?? keys) !== undefined || isOfConnection);
@@ -95,7 +98,9 @@ async function whereKeysAre(
   if (answer === 'tooLarge') {
     if (watched.length === 0) return undefined;
     const most = LIMITS.maxTransactionBytes;
-    throw new CommandError(`ERR the transaction is about values of more than ${most} bytes; nothing is done`);
+    throw new CommandError(
+      `ERR the transaction is about values of more than ${most} bytes, or too many keys; nothing is done`,
+    );
   }
   if ('refused' in answer) return { type: 'written', bytes: answer.refused };
   const replies = answer.values();
@@ -148,10 +153,13 @@ function tell(plan: Plan, replies: readonly KeyReply[]): Reply {
 /** As outside of a transaction: the store keeps the order of each key, and others go side by side. */
 async function inOrder(queued: readonly QueuedCommand[]): Promise<Reply> {
   const replies: Reply[] = [];
+  const pace = new Pace();
   try {
     for (let from = 0; from < queued.length;) {
       let end = from + 1;
-      if (queued[from]?.goesAlone === false) while (queued[end]?.goesAlone === false) end++;
+      const most = from + LIMITS.maxRequestsPerRedisConnection;
+      if (queued[from]?.goesAlone === false) while (end < most && queued[end]?.goesAlone === false) end++;
+      await pace.pause();
       const together = await forEachKey(queued.slice(from, end), ({ run }) => run(), releaseRedisReply);
       for (const reply of together) replies.push(reply);
       from = end;

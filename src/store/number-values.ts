@@ -7,7 +7,7 @@ const UNIT = 10n ** BigInt(PLACES);
 /** As far as the numbers of other systems reach. */
 const MAX_EXPONENT = 308;
 /** As Redis has it; time to read a number grows faster than its length. */
-const MAX_LENGTH = 5 * 1024;
+export const MAX_LENGTH = 5 * 1024;
 /** Behind all numbers, in units. */
 const END = 10n ** BigInt(MAX_EXPONENT + 1 + PLACES);
 const DECIMAL = /^([+-]?)(\d*)(?:\.(\d*))?(?:e([+-]?\d{1,4}))?$/i;

@@ -15,6 +15,8 @@ export class StoredEntry {
   /** Index tag of the key. */
   tag = 0;
   location = 0;
+  /** A copy of the value that the next `copyOfValue` is about, made beforehand; it takes it. No part of the state. */
+  prepared: Uint8Array | undefined;
   private readonly store: PartitionStore;
   private readonly values: Values;
   private readonly packer: ValuePacker;
@@ -79,12 +81,33 @@ export class StoredEntry {
 
   /** The value in memory that is the caller's: a piece of `slab` for what is soon dropped. */
   copyOfValue(slab?: ByteSlab): Uint8Array {
+    const { prepared } = this;
+    this.prepared = undefined;
+    if (prepared !== undefined) return prepared;
     const value = this.value();
     if (this.record.kind !== RECORD_VALUE && this.record.kind !== RECORD_HASH) return value;
     if (slab === undefined) return new Uint8Array(value);
     const copy = slab.take(value.length);
     copy.set(value);
     return copy;
+  }
+
+  /** The bytes from `from` to `end`, which is excluded, as far as there are any. Of a large value no others are copied. @param target of that length */
+  part(
+    from: number,
+    end: number,
+    target: Uint8Array = new Uint8Array(Math.max(0, Math.min(end, this.valueBytes) - from)),
+  ): Uint8Array {
+    let at = 0;
+    const take = (bytes: Uint8Array): void => {
+      if (at < end && at + bytes.length > from)
+        target.set(bytes.subarray(Math.max(0, from - at), end - at), Math.max(0, at - from));
+      at += bytes.length;
+    };
+    if (!isHead(this.record.kind)) take(this.value());
+    else this.values.eachFragment(this.record, () => take(this.store.found.value()));
+    this.reread();
+    return target;
   }
 
   /** Copies the value to `target`, which has room, from `at` on. */

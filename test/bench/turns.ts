@@ -68,6 +68,7 @@ const gone = async (redis: Redis): Promise<void> => {
 };
 
 const ELEMENTS = Math.min(KEYS, 500_000);
+const MANY_KEYS = Array.from({ length: 100_000 }, (_, i) => `key:${i}`);
 const [KEY, OTHER] = ['{c}', '{c}other'];
 const numbers = (from: number): number[] => Array.from({ length: 500 }, (_, i) => from + i);
 const memberOf = (number: number): string => `member:${number}`;
@@ -119,6 +120,12 @@ function commandsOn(on: Trial['on'], commands: readonly string[]): Trial[] {
 const TRIALS: readonly Trial[] = [
   { name: 'nothing', on: 'keys', act: () => new Promise((resolve) => setTimeout(resolve, 10_000)) },
   { name: 'KEYS *', on: 'keys', act: (redis) => redis.keys('*') },
+  { name: 'MGET of 100,000 keys', on: 'keys', act: (redis) => redis.mget(MANY_KEYS) },
+  {
+    name: 'MULTI of 100,000 sets',
+    on: 'keys',
+    act: (redis) => redis.multi(MANY_KEYS.map((key) => ['set', key, VALUE])).exec(),
+  },
   { name: 'FLUSHALL', on: 'keys', act: (redis) => redis.flushall(), ends: true },
   { name: 'keys that expire in one second', on: 'keys that end soon', act: gone, ends: true },
   { name: 'DUMP of a hash', on: 'a hash', act: (redis) => redis.dumpBuffer('hash') },
@@ -147,6 +154,8 @@ const TRIALS: readonly Trial[] = [
   },
   { name: 'APPEND to 60 MiB', on: 'a large value', act: (redis) => redis.append('large', 'x') },
   { name: 'SETRANGE in 60 MiB', on: 'a large value', act: (redis) => redis.setrange('large', 5, 'x') },
+  ...commandsOn('a large value', ['GETRANGE large 0 10', 'GETEX large PERSIST']),
+  { name: 'GETSET of 60 MiB', on: 'a large value', act: (redis) => redis.getsetBuffer('large', 'x'), ends: true },
 ];
 
 /** What the other clients met while the work was under way. */

@@ -66,6 +66,17 @@ describe.each(SHAPES)('in %s', (_, shape) => {
     expect(counts).toEqual(lines.map((_, i) => `:${1 + Math.floor(i / 1_000)}`));
   });
 
+  test.each([
+    ['of more commands than one step takes', 10_500, (i: number) => `RPUSH {q}a ${i}`],
+    ['that names keys more often than that', 5_100, (i: number) => `SMOVE {q}b {q}c ${i}`],
+  ])('so is one about collections %s', async (what, count, lineOf) => {
+    const lines = Array.from({ length: count }, (__, i) => lineOf(i));
+    client.send(Buffer.concat(['MULTI', ...lines, 'EXEC'].map((line) => request(...line.split(' ')))));
+    for (let i = 0; i < lines.length + 1; i++) await client.reply();
+    const replies = (await client.reply()).trimEnd().split('\r\n').slice(1);
+    expect(replies, what).toEqual(lines.map((line, i) => (line.startsWith('RPUSH') ? `:${i + 1}` : ':0')));
+  });
+
   test('scripts that read a counter and then write it count all, at whatever node, beside others who add to it', async () => {
     const count = "local n = redis.call('GET', KEYS[1]) or 0 redis.call('SET', KEYS[1], n + 1) return n + 1";
     const clients = await Promise.all(

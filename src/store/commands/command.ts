@@ -75,7 +75,7 @@ export type ValueWriteCommand<Type extends SingleWrite> = KeyCommand<RequestOf<T
 export interface ValueKeys {
   /** Its `entry` is what `find` has found last. */
   readonly segments: Pick<SegmentStore, 'delete' | 'setExpiry' | 'dropRun'> & {
-    readonly entry: Pick<StoredEntry, 'value' | 'copyOfValue' | 'valueBytes'>;
+    readonly entry: Pick<StoredEntry, 'value' | 'copyOfValue' | 'part' | 'valueBytes'>;
   };
   /** The store's clock. */
   readonly timeMs: number;

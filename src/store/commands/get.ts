@@ -64,7 +64,7 @@ export const get = {
     if (hash !== undefined && hash.type !== 'all') return answerAbout(keys.segments.hashes.found(key), hash);
     if (range !== undefined) {
       const [from, end] = partOf(entry.valueBytes, range);
-      return { type: 'get', value: entry.value().slice(from, end), version };
+      return { type: 'get', value: entry.part(from, end), version };
     }
     if (pin === true && entry.valueBytes > LIMITS.largeValueBytes) {
       return { type: 'pinned', value: entry.pin(), version };

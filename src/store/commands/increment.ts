@@ -1,7 +1,8 @@
 /** Sums: `increment` of 64-bit integers, `add` of decimal fractions. */
 import { fromLatin1, toLatin1 } from '../../base/bytes.js';
-import { decodeInteger, encodeInteger, formatDecimal, isInt64, parseDecimal } from '../number-values.js';
+import { decodeInteger, encodeInteger, formatDecimal, isInt64, MAX_LENGTH, parseDecimal } from '../number-values.js';
 import { checkKey, invalid, rejected, type Rejection } from '../requests.js';
+import type { StoredEntry } from '../stored-entry.js';
 import type { ValueWriteCommand } from './command.js';
 
 const KIND = { increment: 4, add: 12 } as const;
@@ -25,7 +26,7 @@ export const increment = {
   answeredBytes: () => 0,
   decide(keys, { key, delta }) {
     const before = keys.findString(key);
-    const value = incremented(before === undefined ? undefined : keys.segments.entry.value(), delta);
+    const value = incremented(before === undefined ? undefined : digitsIn(keys.segments.entry), delta);
     if (typeof value !== 'bigint') return value;
     return { type: 'increment', value, version: keys.put(key, encodeInteger(value), before?.expiresAtMs ?? Infinity) };
   },
@@ -48,7 +49,7 @@ export const add = {
   answeredBytes: () => 0,
   decide(keys, { key, delta }) {
     const before = keys.findString(key);
-    const value = added(before === undefined ? undefined : keys.segments.entry.value(), delta);
+    const value = added(before === undefined ? undefined : digitsIn(keys.segments.entry), delta);
     if (typeof value !== 'string') return value;
     return { type: 'add', value, version: keys.put(key, fromLatin1(value), before?.expiresAtMs ?? Infinity) };
   },
@@ -57,6 +58,11 @@ export const add = {
   },
   decode: (reader) => ({ type: 'add', key: reader.lengthAndBytes(), delta: toLatin1(reader.lengthAndBytes()) }),
 } satisfies ValueWriteCommand<'add'>;
+
+/** Of a value that is too long to be a number, only as much as shows that. */
+function digitsIn(entry: Pick<StoredEntry, 'value' | 'valueBytes' | 'part'>): Uint8Array {
+  return entry.valueBytes > MAX_LENGTH ? entry.part(0, MAX_LENGTH + 1) : entry.value();
+}
 
 /** Whether a refused sum was refused for the value that is there, not for what it would have become. */
 export function isForNoNumber(message: string): boolean {

@@ -105,6 +105,10 @@ export class DraftedKey implements ValueKeys {
     return this.content;
   }
 
+  part(from: number, end: number): Uint8Array {
+    return this.value().slice(from, end);
+  }
+
   copyOfValue(): Uint8Array {
     return this.value();
   }

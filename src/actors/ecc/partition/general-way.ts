@@ -13,6 +13,7 @@ import { PIECE_SIZES } from '../../data/piece-sizes.js';
 import { Admission } from './admission.js';
 import { CollectionChecks } from './collection-checks.js';
 import { LargeWrites } from './large-writes.js';
+import { OldValues } from './old-values.js';
 import { PartitionFlush } from './partition-flush.js';
 import type { PartitionServiceParts, Serving } from './partition-parts.js';
 import { PartitionScripts } from './partition-scripts.js';
@@ -29,6 +30,7 @@ export class GeneralWay {
   private readonly uploads: LargeWrites;
   private readonly scripts: PartitionScripts;
   private readonly checks: CollectionChecks;
+  private readonly oldValues: OldValues;
   /** Numbers of segments that were rebuilt for a request. */
   private readonly fetched = new WeakMap<PendingRequest, readonly number[]>();
 
@@ -38,10 +40,13 @@ export class GeneralWay {
     this.service = service;
     this.flushes = new PartitionFlush(parts, service);
     this.scripts = new PartitionScripts(parts, service, this);
-    this.checks = new CollectionChecks(primary, (pending) => scheduler.nextTurn(() => this.attempt(pending)));
+    const attemptLater = (pending: PendingRequest): void => scheduler.nextTurn(() => this.attempt(pending));
+    const sizes = parts.pieceSizes ?? PIECE_SIZES;
+    this.checks = new CollectionChecks(primary, attemptLater);
+    this.oldValues = new OldValues(primary, sizes, attemptLater);
     this.uploads = new LargeWrites({
       ...{ primary, decisions, scheduler, wallMs },
-      sizes: parts.pieceSizes ?? PIECE_SIZES,
+      sizes,
       change: (work) => service.change(work),
       goOn: (pending) => this.attempt(pending),
     });
@@ -122,11 +127,15 @@ export class GeneralWay {
       if (!this.admits(pending, write, nowMs)) return;
       const run = large && this.uploads.wholeRunOf(pending, large);
       if (large !== undefined && run === undefined) return this.uploads.goOn(pending, large);
+      const old = this.oldValues.of(pending, request, nowMs);
+      if (old === 'under way') return;
+      store.entry.prepared = old;
       const { result, index } = this.service.change(() => {
         store.tick(nowMs, 0);
         if (large === undefined || run === undefined) return decisions.write(this.parts.pack(request));
         return this.uploads.finish(pending, large, run);
       }, request.type === 'transaction');
+      store.entry.prepared = undefined;
       const answer = whole === undefined ? result : this.uploads.answerTo(pending, request, whole, result);
       if (answer === undefined) return this.parts.scheduler.nextTurn(() => this.attempt(pending));
       this.noteWrite(request, answer, nowMs);
