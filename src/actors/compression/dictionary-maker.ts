@@ -65,6 +65,8 @@ export class DictionaryMaker {
   private pauseMs: number;
   /** Segments that had been opened at the last trial. */
   private openedBefore = 0;
+  /** Bytes that were live then. */
+  private storedBefore = 0;
   private isTrying = false;
   private stopped = false;
 
@@ -103,8 +105,11 @@ export class DictionaryMaker {
     if (storedBytes < timings.leastStoredBytes) return;
     const opened = tables.reduce((sum, table) => sum + table.opened, 0);
     const inUse = tables.reduce((sum, table) => sum + table.count, 0);
-    if (nowMs < this.nextTrialMs && opened - this.openedBefore < CHANGED_SHARE * inUse) return;
+    // The first segments of a store are small: their number alone would hide that it has grown.
+    const hasGrown = storedBytes - this.storedBefore >= CHANGED_SHARE * this.storedBefore;
+    if (nowMs < this.nextTrialMs && !hasGrown && opened - this.openedBefore < CHANGED_SHARE * inUse) return;
     this.openedBefore = opened;
+    this.storedBefore = storedBytes;
     this.nextTrialMs = nowMs + timings.againMs;
     this.nextIfChangedMs = nowMs + this.pauseMs;
     this.pauseMs = Math.min(2 * this.pauseMs, timings.againMs);

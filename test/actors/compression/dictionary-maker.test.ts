@@ -3,6 +3,7 @@ import { DictionaryMaker, type DictionaryMakerParts } from '../../../src/actors/
 import { NULL_LOGGER } from '../../../src/base/log.js';
 import { applyDictionaryCommand, NO_DICTIONARIES, type DictionaryCommand } from '../../../src/cluster/dictionaries.js';
 import type { Trial, TrialJob } from '../../../src/compression/dictionary-trial.js';
+import { SegmentStore } from '../../../src/store/segment-store.js';
 import { VirtualScheduler } from '../../support/virtual-scheduler.js';
 import { bytes, smallStore } from '../../store/store-fixture.js';
 
@@ -91,6 +92,20 @@ test('another one comes soon where much has been written since, and after trials
   expect(jobs).toHaveLength(2);
   await scheduler.advance(30);
   expect(jobs).toHaveLength(3);
+});
+
+test('so does one where what is stored has grown by a third, in however few segments', async () => {
+  const growing = new SegmentStore({ hash: store.partition.hash });
+  const fill = (from: number, to: number): void => {
+    for (let i = from; i < to; i++) growing.set(bytes(`k${i}`), new Uint8Array(1_000), i + 1, 0);
+  };
+  trial = { share: 1, presentShare: 1 };
+  fill(0, 800);
+  start({ timings: { ...TIMINGS, againMs: 10_000 }, stores: () => [growing] });
+  await scheduler.advance(100);
+  fill(800, 1_070);
+  await scheduler.advance(15);
+  expect(jobs).toHaveLength(2);
 });
 
 test('only the leader makes any, and only where there is something to save', async () => {
