@@ -135,7 +135,7 @@ await runMain(async (args) => {
   requireSupportedNode();
   await ensureDependencies();
   if (chosen.includes('tests') && vitestArgs.length === 0) {
-    say(`Checks, then tests: about ${all ? '25' : '3'} minutes on two processors.`);
+    say(`Checks, then tests: about ${all ? '35' : '3'} minutes on two processors.`);
   }
   const steps = Object.entries(STATIC_STEPS).filter(([name]) => name === 'build' || chosen.includes(name));
   await runInLanes(steps.map(([name, step]) => [name, () => step(all)]));

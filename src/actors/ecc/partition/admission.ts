@@ -19,6 +19,8 @@ const NEWS_MS = 50;
 const SETTLING_MS = 400;
 /** A write waits for memory at most so long, though some may still be coming: others take it. */
 const PATIENCE_MS = 3_000;
+/** And longer for a large value, by what a busy cluster makes free: else much would have been evicted for nothing. */
+const FREED_BYTES_A_MS = 2 * 1024;
 /** Nor longer than this part of the time that it has: whoever sent it is to hear why. */
 const PATIENCE_SHARE = 0.7;
 const EVER_MS = Number.MIN_SAFE_INTEGER;
@@ -65,7 +67,8 @@ export class Admission {
     memory.ask(bytes, nowMs);
     this.parts.onWaiting();
     if (this.isFull(sinceMs, nowMs)) return this.refuse(bytes, 'and no memory is coming back');
-    if (this.isImpatient(sinceMs, timeoutMs, nowMs)) return this.refuse(bytes, 'and not enough has come free in time');
+    if (this.isImpatient(bytes, sinceMs, timeoutMs, nowMs))
+      return this.refuse(bytes, 'and not enough has come free in time');
     return cost;
   }
 
@@ -77,7 +80,7 @@ export class Admission {
     if (this.hasRoomFor(cost)) return false;
     this.parts.primary.memory.ask(cost.bytes, nowMs);
     this.parts.onWaiting();
-    return !this.isFull(sinceMs, nowMs) && !this.isImpatient(sinceMs, timeoutMs, nowMs);
+    return !this.isFull(sinceMs, nowMs) && !this.isImpatient(cost.bytes, sinceMs, timeoutMs, nowMs);
   }
 
   private hasRoomFor({ bytes, grows }: WriteCost): boolean {
@@ -95,8 +98,8 @@ export class Admission {
     return isSettled && memory.isKnownSince(nowMs - NEWS_MS);
   }
 
-  private isImpatient(sinceMs: number, timeoutMs: number, nowMs: number): boolean {
-    const patienceMs = Math.min(PATIENCE_MS, timeoutMs * PATIENCE_SHARE);
+  private isImpatient(bytes: number, sinceMs: number, timeoutMs: number, nowMs: number): boolean {
+    const patienceMs = Math.min(PATIENCE_MS + bytes / FREED_BYTES_A_MS, timeoutMs * PATIENCE_SHARE);
     return nowMs - sinceMs >= patienceMs && this.parts.primary.memory.isKnownSince(EVER_MS);
   }
 

@@ -116,3 +116,16 @@ test('a refusal names only ways out that there are', () => {
   primary.store.cap.policy = 'lru';
   expect(refusal(SET)).toMatch(/, or delete keys$/);
 });
+
+test('a large value waits longer for memory that is coming free than a small one', () => {
+  admission = new Admission({
+    primary,
+    largestWriteBytes: () => Infinity,
+    onRefused: () => undefined,
+    onWaiting: () => undefined,
+  });
+  Object.assign(primary.memory, { allowanceBytes: 0, pressure: 'relieving', heardAtMs: 0 });
+  const large = { ...SET, value: new Uint8Array(8 * 1024 * 1024) };
+  expect([admit(SET, 4_000, LONG_MS), admit(large, 4_000, LONG_MS)]).toEqual(['STORE_FULL', 'wait']);
+  expect(admit(large, 20_000, LONG_MS)).toBe('STORE_FULL');
+});
