@@ -7,7 +7,8 @@ import type { ValuePacker } from '../compression/value-packer.js';
 import { type Collection, collectionOf } from './collection.js';
 import { offsetOf, segmentOf } from './layout.js';
 import type { PartitionStore } from './partition-store.js';
-import { isHead, RECORD_HASH, RECORD_HASH_HEAD, RECORD_PACKED, RECORD_VALUE, RecordView } from './record.js';
+import type { RecordView } from './record.js';
+import { isHead, RECORD_HASH, RECORD_HASH_HEAD, RECORD_PACKED, RECORD_VALUE } from './record.js';
 import type { PinnedValue } from './requests.js';
 import type { Values } from './values.js';
 
