@@ -11,7 +11,7 @@ import { until } from '../support/until.js';
 import { CountedNodes, type Way } from './counted-nodes.js';
 
 const ROUNDS = 41;
-/** A busy machine makes a way longer, never shorter. */
+/** A busy machine makes a way longer, never shorter. So does cleaning, for which the bounds of sets leave a fifth. */
 const TRIES = 10;
 const VALUE = 'v'.repeat(100);
 
@@ -34,8 +34,8 @@ describe.each([
     isGuarded: false,
     options: {},
     bounds: [
-      { words: SET, atOnce: 1, calls: 980, files: 87 },
-      { words: SET, atOnce: 16, calls: 860, files: 77 },
+      { words: SET, atOnce: 1, calls: 1050, files: 90 },
+      { words: SET, atOnce: 16, calls: 960, files: 80 },
       { words: GET, atOnce: 1, calls: 180, files: 47 },
       { words: GET, atOnce: 16, calls: 160, files: 45 },
     ],
@@ -45,8 +45,8 @@ describe.each([
     isGuarded: true,
     options: { maxMemory: '200mb', eviction: 'lru', compression: 'on' },
     bounds: [
-      { words: SET_FOR_A_WHILE, atOnce: 1, calls: 1500, files: 93 },
-      { words: SET_FOR_A_WHILE, atOnce: 16, calls: 1150, files: 83 },
+      { words: SET_FOR_A_WHILE, atOnce: 1, calls: 1700, files: 96 },
+      { words: SET_FOR_A_WHILE, atOnce: 16, calls: 1400, files: 86 },
       { words: GET, atOnce: 1, calls: 240, files: 50 },
       { words: GET, atOnce: 16, calls: 215, files: 47 },
     ],

@@ -97,13 +97,6 @@ export const ECC_MUTATIONS = [
     put: 'new Decisions(primary, 0)',
   },
   {
-    name: 'miss-outlives-a-set-at-once',
-    breaks: 'a miss is forgotten with the next write to its key, whichever way that takes',
-    file: 'src/actors/ecc/partition/partition-service.ts',
-    find: 'parts.decisions.misses.forget(key);',
-    put: '',
-  },
-  {
     name: 'two-values-of-a-key-in-one-entry',
     breaks: 'a version names one value of a key: a second one begins another entry',
     file: 'src/replication/primary.ts',

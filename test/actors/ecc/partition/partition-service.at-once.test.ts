@@ -131,6 +131,20 @@ const step = fc.oneof(
   { weight: 4, arbitrary: fc.nat(40) },
 );
 
+test('a set at once makes a miss void that was noted before (I14)', () => {
+  const led = new Led(false);
+  const key = bytes('k');
+  led.execute(set('opens a segment', { key: bytes('other') }));
+  led.execute({ type: 'get', key, notesMiss: true });
+  led.execute(set('newer', { lifetime: { type: 'ttl', ttlMs: 5 } }));
+  led.endTurn();
+  led.nowMs += 10;
+  led.execute(set('computed', { condition: { type: 'absent', miss: '1.1' } }));
+  led.endTurn();
+  expect(led.outcomes).toContainEqual(expect.objectContaining({ miss: '1.1' }));
+  expect([led.atOnce, led.outcomes.at(-1)]).toEqual([1, expect.objectContaining({ applied: false })]);
+});
+
 test('whichever way a set takes, log, segments and answers are the same', () => {
   let atOnce = 0;
   fc.assert(
