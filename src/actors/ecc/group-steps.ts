@@ -8,7 +8,7 @@ interface SteppingGroup {
   isDue: boolean;
   /** Whether services have come or gone. */
   step(nowMs: number): boolean;
-  readonly handOver: { readonly isAskedFor: boolean; step(nowMs: number): boolean };
+  readonly handOver: { step(nowMs: number): boolean };
 }
 
 export interface GroupStepsParts {
@@ -48,7 +48,7 @@ export class GroupSteps {
     let handedOver = false;
     for (const group of groups) {
       if (group.step(nowMs)) rolesChanged = true;
-      if (group.handOver.isAskedFor && group.handOver.step(nowMs)) handedOver = true;
+      if (group.handOver.step(nowMs)) handedOver = true;
     }
     if (rolesChanged) this.parts.onRoles();
     if (handedOver) this.parts.onHandedOver();

@@ -23,8 +23,6 @@ interface HandOverParts {
 }
 
 export class HandOver {
-  /** Else `step` has nothing to do. Only read by others. */
-  isAskedFor = false;
   private readonly parts: HandOverParts;
   /** Epoch in which the group is being handed over; 0: it is not. */
   private epoch = 0;
@@ -35,13 +33,17 @@ export class HandOver {
     this.parts = parts;
   }
 
+  /** Else `step` has nothing to do. */
+  get isAskedFor(): boolean {
+    return this.epoch !== 0;
+  }
+
   begin(epoch: number, nowMs: number): void {
     const isOfAnotherEpoch = epoch !== this.parts.replica.epoch;
     if (isOfAnotherEpoch) return;
     const hasBegun = epoch === this.epoch;
     if (hasBegun) return;
     this.epoch = epoch;
-    this.isAskedFor = true;
     this.sinceMs = nowMs;
     this.hasLetGo = false;
     for (const service of this.parts.services()) service.drain();
@@ -72,7 +74,6 @@ export class HandOver {
 
   private end(): false {
     this.epoch = 0;
-    this.isAskedFor = false;
     for (const service of this.parts.services()) service.resume();
     return false;
   }
