@@ -2,7 +2,7 @@
 export const ENTRY_KIND = {
   /** A batch of writes for the store (store/write-batch.ts). */
   writes: 1,
-  /** A change of the list of nodes (cluster/member-command.ts). */
+  /** A change of the list of nodes (cluster/members.ts). */
   members: 2,
   /** A change of the cluster map in ecc mode (cluster/map-codec.ts). */
   map: 3,
