@@ -1,4 +1,5 @@
 /** What a command of the Redis protocol is made of, and how its arguments are read. */
+import { LIMITS } from '../base/limits.js';
 import type { Ask } from '../service/ask.js';
 import type { Role } from '../cluster/users.js';
 import { MAX_48_BITS } from '../store/record.js';
@@ -189,4 +190,17 @@ export function roleOf({ flags }: Pick<Command, 'flags'>): Role | undefined {
 export function goesOneByOne(command: Command | undefined): boolean {
   if (command?.course === undefined) return false;
   return !command.flags.includes('write') || command.name === 'sort' || /^[sz]\w+store$/.test(command.name);
+}
+
+/**
+ * Whether it can run in turns as a long script does. All that changes such a collection waits for it then; a change of a set or a hash would make it begin
+ * anew each time.
+ */
+export function runsInTurns(command: Command | undefined): boolean {
+  return command?.course !== undefined && ['list', 'zset', 'stream'].includes(command.group);
+}
+
+/** Also where its later keys would be overtaken by what comes behind it. */
+export function mustGoAlone(command: Command, args: readonly Buffer[]): boolean {
+  return command.goesAlone === true || args.length > LIMITS.maxRequestsPerRedisConnection;
 }

@@ -1,6 +1,7 @@
 /** Which words of a request are keys, and what the store knows them by in the database of a connection (store/databases.ts). */
 import { markOf } from '../store/databases.js';
 import type { Command } from './command.js';
+import { mapPaced, type Paced } from './pacing.js';
 
 function placesOf({ keys, findKeys }: Command, args: readonly Buffer[]): (place: number) => boolean {
   const ranges = findKeys === undefined ? [keys] : [keys, findKeys(args)];
@@ -17,10 +18,24 @@ export function keysAmong(command: Command, args: readonly Buffer[]): readonly B
   return args.filter((_, place) => isKey(place));
 }
 
-/** The words that follow a command's name, with keys as the store has them. An empty one stays empty: it is refused. */
+/** The words that follow a command's name, with keys as the store has them. */
 export function inDatabase(database: number, command: Command, args: readonly Buffer[]): readonly Buffer[] {
+  return database === 0 ? args : args.map(marking(database, command, args));
+}
+
+export function* inDatabasePaced(
+  database: number,
+  command: Command,
+  args: readonly Buffer[],
+): Paced<readonly Buffer[]> {
   if (database === 0) return args;
+  const marked = marking(database, command, args);
+  return yield* mapPaced(args.entries(), ([place, word]) => marked(word, place));
+}
+
+/** An empty key stays empty: it is refused. */
+function marking(database: number, command: Command, args: readonly Buffer[]): (word: Buffer, place: number) => Buffer {
   const isKey = placesOf(command, args);
   const mark = markOf(database);
-  return args.map((word, place) => (isKey(place) && word.length > 0 ? Buffer.concat([mark, word]) : word));
+  return (word, place) => (isKey(place) && word.length > 0 ? Buffer.concat([mark, word]) : word);
 }

@@ -5,8 +5,8 @@
 import { FieldCursor } from '../store/hashes/fields.js';
 import { copyBytes } from '../store/record.js';
 import type { PinnedValue } from '../store/requests.js';
-import { finished, ITEMS_A_PIECE, type Paced } from './pacing.js';
-import { isList, type Pieces, type Protocol, type Reply, writtenReply } from './replies.js';
+import { finished, forEachPaced, ITEMS_A_PIECE, type Paced } from './pacing.js';
+import { isList, type Pieces, type Protocol, type Reply, ReplyBuffer, writeReply } from './replies.js';
 
 /** `members`: the names, as a set. */
 export type FieldPart = 'names' | 'members' | 'values' | 'both';
@@ -106,12 +106,15 @@ function* partOf(fields: Uint8Array, part: FieldPart): Pieces {
   return { type: 'bulks', of: part === 'both' ? 'map' : part === 'members' ? 'set' : 'array', count, parts: blocks };
 }
 
-/** As it is sent, if it is a list of very many items; else it stays as it is. Nothing in it is pinned. */
+export function isLongList(reply: Reply): boolean {
+  return isList(reply) && reply.length > ITEMS_A_PIECE;
+}
+
+/** As it is sent, if it is a list of very many items; else it stays as it is. */
 export function* writtenInPieces(reply: Reply, protocol: Protocol): Paced<Reply> {
   const isOther = typeof reply !== 'object' || reply === null || reply instanceof Uint8Array;
   if (isOther) return reply;
-  if (isList(reply))
-    return reply.length <= ITEMS_A_PIECE ? reply : yield* itemsBehind(`*${reply.length}`, reply, protocol);
+  if (isList(reply)) return isLongList(reply) ? yield* itemsBehind(`*${reply.length}`, reply, protocol) : reply;
   if (reply.type === 'set' && reply.items.length > ITEMS_A_PIECE) {
     return yield* itemsBehind(`${protocol === 3 ? '~' : '*'}${reply.items.length}`, reply.items, protocol);
   }
@@ -122,14 +125,12 @@ export function* writtenInPieces(reply: Reply, protocol: Protocol): Paced<Reply>
 
 /** @param isFlat the items of each item stand in its place */
 function* itemsBehind(head: string, items: readonly Reply[], protocol: Protocol, isFlat = false): Paced<Reply> {
-  const parts: Uint8Array[] = [Buffer.from(`${head}\r\n`)];
-  for (let at = 0; at < items.length; at += ITEMS_A_PIECE) {
-    const some = items.slice(at, at + ITEMS_A_PIECE);
-    const replies = isFlat ? some.flatMap((item) => (isList(item) ? item : [item])) : some;
-    parts.push(writtenReply({ type: 'several', replies }, protocol));
-    yield;
-  }
-  return { type: 'several', replies: parts.map((bytes) => ({ type: 'written', bytes })) };
+  const output = new ReplyBuffer();
+  output.text(`${head}\r\n`);
+  yield* forEachPaced(items, (item) =>
+    writeReply(output, isFlat && isList(item) ? { type: 'several', replies: item } : item, protocol),
+  );
+  return { type: 'parts', parts: output.take() };
 }
 
 /** @returns where it ends */

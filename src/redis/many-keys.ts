@@ -28,9 +28,11 @@ export async function writeEachKey<Item, Result>(
   const [first] = errors;
   if (first === undefined) return results;
   if (results.length === 0 && errors.every(({ outcome }) => outcome === 'not-done')) throw first;
-  const left = items.length - results.length;
-  const told = `${left} of ${items.length} keys may not be written (${first.message})`;
-  throw new DcacheError('OUTCOME_UNKNOWN', told, { cause: first });
+  throw partlyWritten(items.length - results.length, items.length, first);
+}
+
+export function partlyWritten(left: number, all: number, cause: DcacheError): DcacheError {
+  return new DcacheError('OUTCOME_UNKNOWN', `${left} of ${all} keys may not be written (${cause.message})`, { cause });
 }
 
 /** As many at a time as a connection may have under way; nothing more is begun after a failure. */

@@ -1,14 +1,18 @@
 /** Commands that are told by what they ask (plan.ts). */
 import { asDcacheError } from '../base/errors.js';
+import { LIMITS } from '../base/limits.js';
 import type { OrderedRequests } from './ordered-requests.js';
 import { isWrite, type KeyRequest } from '../store/requests.js';
 import { ONE_KEY, type Command, type CommandGroup } from './command.js';
-import { forEachKey, writeEachKey } from './many-keys.js';
+import { forEachKey, partlyWritten, writeEachKey } from './many-keys.js';
+import { ITEMS_A_PIECE, Pace } from './pacing.js';
 import { tellReplies, type KeyAnswer, type Plan } from './plan.js';
 import type { Reply } from './replies.js';
 
+type Store = Pick<OrderedRequests, 'execute'>;
+
 /** Each request by itself, unless the plan says otherwise: others may see some of them done and not the rest. */
-export async function carryOut(store: Pick<OrderedRequests, 'execute'>, plan: Plan): Promise<Reply> {
+export async function carryOut(store: Store, plan: Plan): Promise<Reply> {
   const { requests, tell, refused, atOnce } = plan;
   const execute = async (request: KeyRequest): Promise<KeyAnswer> => (await store.execute(request)) as KeyAnswer;
   const [first] = requests;
@@ -23,6 +27,42 @@ export async function carryOut(store: Pick<OrderedRequests, 'execute'>, plan: Pl
   } catch (error) {
     throw refused?.(asDcacheError(error)) ?? error;
   }
+}
+
+/** Of a command without `run`. One for very many keys is planned a piece at a time: what it counts is added up. */
+export function runByPlan(store: Store, command: Command, args: readonly Buffer[]): Reply | Promise<Reply> {
+  const {
+    plan,
+    keys: [, lastKey, wordsAKey],
+  } = command;
+  if (plan === undefined) return null;
+  if (lastKey !== -1 || args.length <= ITEMS_A_PIECE) return carryOut(store, plan(args));
+  // It says what is wrong with a key that lacks its value.
+  if (args.length % wordsAKey !== 0) return carryOut(store, plan(args.slice(-1)));
+  return inPieces(store, plan, args, wordsAKey);
+}
+
+async function inPieces(
+  store: Store,
+  plan: (args: readonly Buffer[]) => Plan,
+  args: readonly Buffer[],
+  wordsAKey: number,
+): Promise<Reply> {
+  const pace = new Pace();
+  const words = wordsAKey * LIMITS.maxRequestsPerRedisConnection;
+  let total: Reply = 0;
+  for (let from = 0; from < args.length; from += words) {
+    await pace.pause();
+    const piece = plan(args.slice(from, from + words));
+    try {
+      const reply = await carryOut(store, piece);
+      total = typeof reply === 'number' && typeof total === 'number' ? total + reply : reply;
+    } catch (error) {
+      if (from === 0 || !piece.requests.some(isWrite)) throw error;
+      throw partlyWritten((args.length - from) / wordsAKey, args.length / wordsAKey, asDcacheError(error));
+    }
+  }
+  return total;
 }
 
 /** What tables of commands have. One without `run` runs by its plan. */

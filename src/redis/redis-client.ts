@@ -12,8 +12,8 @@ import { keyIn, nameOf } from '../store/databases.js';
 import type { SeenKey } from '../store/requests.js';
 import type { ScriptEngine } from '../store/scripts.js';
 import type { PubSub } from '../links/pubsub/pubsub.js';
+import type { Command } from './command.js';
 import { ITEMS_A_PIECE } from './pacing.js';
-import type { Plan } from './plan.js';
 import type { Protocol, Reply } from './replies.js';
 import type { ScriptTexts } from './scripts/script-texts.js';
 import { ownParts, type SlotOwners } from './slot-owners.js';
@@ -59,19 +59,8 @@ export interface RedisNode {
 }
 
 export interface QueuedCommand {
-  /** Of a command about single keys. May throw a CommandError. */
-  readonly plan: (() => Plan) | undefined;
-  /** Its name first. */
-  readonly words: readonly Buffer[];
-  /** Of a command that has a course instead: its keys. */
-  readonly keys: readonly Buffer[] | undefined;
-  readonly isWrite: boolean;
-  /** It asks the store nothing. */
-  readonly isOfConnection: boolean;
-  /** Nothing may overtake it, nor be overtaken by it. */
-  readonly goesAlone: boolean;
-  /** By itself. Never rejects: what fails is a reply. */
-  readonly run: () => Promise<Reply>;
+  readonly command: Command;
+  readonly args: readonly Buffer[];
 }
 
 /** Between MULTI and EXEC. */
@@ -127,6 +116,8 @@ export class RedisClient {
   onWait: (waits: boolean) => void = () => undefined;
   /** Ends the connection at once. The connection's. */
   cutOff: () => void = () => undefined;
+  /** Carries out by itself what was queued; what fails is a reply. The connection's. */
+  run: (queued: QueuedCommand) => Promise<Reply> = () => Promise.resolve(null);
   /** EXEC is under way: nothing waits. */
   isExecuting = false;
   /** The client has said that it will leave. */

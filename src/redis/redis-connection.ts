@@ -10,15 +10,16 @@ import { DcacheError } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
 import { errorFields, type Logger } from '../base/log.js';
 import { readSocket, type SocketReader } from '../links/socket-reads.js';
-import { type Command, CommandError } from './command.js';
-import { databaseBehind } from './database-number.js';
+import { type Command, CommandError, mustGoAlone } from './command.js';
 import { comesTooEarly, findCommand, onceCaughtUp } from './find-command.js';
 import type { Holder, InputMemory } from './input-memory.js';
-import { inDatabase, keysAmong } from './keys-among.js';
+import { inDatabase, inDatabasePaced } from './keys-among.js';
+import { isLongList, writtenInPieces } from './large-replies.js';
 import { failureReply, tellsOfTrouble } from './outcomes.js';
+import { ITEMS_A_PIECE, Pace, type Paced } from './pacing.js';
 import { type Batch, Place } from './place.js';
-import { carryOut } from './planned-command.js';
-import { HUNG_UP, type RedisClient, type Transaction } from './redis-client.js';
+import { runByPlan } from './planned-command.js';
+import { HUNG_UP, type RedisClient } from './redis-client.js';
 import {
   errorReply,
   errorWord,
@@ -33,6 +34,7 @@ import {
 } from './replies.js';
 import { ProtocolError, RequestParser, type RedisRequest } from './request-parser.js';
 import { Tracking } from './tracking/tracking.js';
+import { enqueue } from './transaction-commands.js';
 
 /** What the connections of a node share. */
 export interface SharedByConnections {
@@ -41,6 +43,8 @@ export interface SharedByConnections {
   readonly memory: InputMemory;
   /** Requests under way from all of them. */
   underWay: number;
+  /** Whether one more request of a long pipeline may begin in this turn of the event loop. Else `advance` of that connection is called in the next. */
+  hasTimeFor(connection: RedisConnection): boolean;
   /** Calls `advance` of that connection when others have made room. */
   waitForRoom(connection: RedisConnection): void;
   onAnswered(): void;
@@ -57,8 +61,8 @@ const FREE_BYTES = 64 * 1024;
 const FIRST_REQUESTS = 128;
 /** So much does not wait for the rest of its batch. */
 const WORTH_A_WRITE_BYTES = 16 * 1024;
-/** What an argument takes beside its bytes. */
-const ARGUMENT_BYTES = 100;
+/** Requests of so many words together begin whatever others do. */
+const FEW_WORDS = 200;
 /** Of messages that a client has not taken: at any time, and for a minute. */
 const MOST_PUSHED_BYTES = 32 * 1024 * 1024;
 const MUCH_PUSHED_BYTES = 8 * 1024 * 1024;
@@ -110,6 +114,8 @@ export class RedisConnection implements Holder, SocketReader {
     client.hangUp = () => this.shutDown();
     client.onWait = (waits) => this.onWait(waits);
     client.cutOff = () => this.cutOff();
+    client.run = ({ command, args }) =>
+      Promise.resolve(this.run(command, args)).catch((error: unknown) => this.failure(command, error));
     socket.setNoDelay(true);
     readSocket(socket, this);
     socket.on('drain', () => this.advance());
@@ -179,13 +185,15 @@ export class RedisConnection implements Holder, SocketReader {
 
   /** False if there is more that may not begin yet. */
   private beginAll(): boolean {
-    while (!this.isEnding && !this.socket.destroyed && !this.waitsForMemory) {
-      if (!this.mayBegin) {
+    for (let words = this.parser.heldWords; !this.isEnding && !this.socket.destroyed && !this.waitsForMemory;) {
+      const hasTime = words < FEW_WORDS || this.shared.hasTimeFor(this);
+      if (!hasTime || !this.mayBegin) {
         this.flushSoon();
-        if (!this.mayBegin) return false;
+        if (!hasTime || !this.mayBegin) return false;
       }
       const request = this.nextRequest();
       if (request === undefined) break;
+      words += request.args.length;
       const at = this.places.length;
       this.begin(request);
       if (this.client.silentCommands > 0) this.silence(this.places[at]);
@@ -316,14 +324,14 @@ export class RedisConnection implements Holder, SocketReader {
     place.batch.unanswered++;
     this.shared.underWay++;
     const { database } = this.client.transaction ?? this.client;
-    const words = inDatabase(database, command, args.slice(1));
-    const { tracking } = this.client;
-    if (tracking instanceof Tracking) place.onSent = tracking.onCommand(command, words);
-    const reply = this.runOrQueue(place, command, words);
+    const reply =
+      args.length > ITEMS_A_PIECE
+        ? this.runLong(place, command, inDatabasePaced(database, command, args.slice(1)))
+        : this.runOrQueue(place, command, inDatabase(database, command, args.slice(1)));
     if (reply === undefined) return;
     if (reply instanceof Promise) {
       reply.then(
-        (answer) => this.onReply(place, answer),
+        (answer) => answer !== undefined && this.onReply(place, answer),
         (error: unknown) => this.onReply(place, this.failure(command, error)),
       );
     } else this.onReply(place, reply);
@@ -333,6 +341,9 @@ export class RedisConnection implements Holder, SocketReader {
   /** The command at that place is answered: perhaps at once, perhaps by a store that is in the middle of something. */
   onReply(place: Place, reply: Reply): void {
     if (isLarge(reply)) return this.putTogether(place, reply.inPieces());
+    if (isLongList(reply)) {
+      return this.putTogether(place, writtenInPieces(reply, place.goesAlone ? this.client.protocol : place.protocol));
+    }
     const hasFailed = isError(reply);
     this.client.stats.onDone(place.command?.name ?? '', place.startedAtMs, hasFailed);
     if (hasFailed) this.client.stats.onError(errorWord(reply));
@@ -380,12 +391,19 @@ export class RedisConnection implements Holder, SocketReader {
     return errorReply(error.message);
   }
 
+  /** Of very many words, so that it goes alone. */
+  private async runLong(place: Place, command: Command, words: Paced<readonly Buffer[]>): Promise<Reply | undefined> {
+    return this.runOrQueue(place, command, await new Pace().through(words));
+  }
+
   /** Undefined: the place will hear of it. */
   private runOrQueue(place: Place, command: Command, args: readonly Buffer[]): Reply | Promise<Reply> | undefined {
-    const { transaction, requests } = this.client;
-    if (transaction !== undefined && !NOT_QUEUED.has(command.name)) return this.queue(transaction, command, args);
+    const { transaction, requests, tracking, node } = this.client;
+    if (tracking instanceof Tracking) place.onSent = tracking.onCommand(command, args);
+    if (transaction !== undefined && !NOT_QUEUED.has(command.name))
+      return enqueue(node, transaction, { command, args });
     if (comesTooEarly(this.client, command)) return onceCaughtUp(this.client, () => this.run(command, args));
-    if (command.run !== undefined) return this.run(command, args);
+    if (command.run !== undefined || args.length > ITEMS_A_PIECE) return this.run(command, args);
     try {
       place.plan = command.plan?.(args);
     } catch (error) {
@@ -398,35 +416,11 @@ export class RedisConnection implements Holder, SocketReader {
     return undefined;
   }
 
-  private queue(transaction: Transaction, command: Command, args: readonly Buffer[]): Reply {
-    transaction.bytes += args.reduce((sum, { length }) => sum + length + ARGUMENT_BYTES, 0);
-    if (transaction.bytes > LIMITS.maxRedisRequestBytes) {
-      return this.refuse(new CommandError(`ERR a transaction has at most ${LIMITS.maxRedisRequestBytes} bytes`));
-    }
-    const run = async (): Promise<Reply> => {
-      try {
-        return await this.run(command, args);
-      } catch (error) {
-        return this.failure(command, error);
-      }
-    };
-    if (command.name === 'select') transaction.database = databaseBehind(this.client.node, transaction.database, args);
-    const { plan, course, group, flags } = command;
-    const isOfConnection = group === 'connection' || group === 'pubsub';
-    const goesAlone = isOfConnection || mustGoAlone(command, args);
-    const keys = course && (command.keysOf?.(args) ?? keysAmong(command, args));
-    const words = [Buffer.from(command.name), ...args];
-    const isWrite = flags.includes('write');
-    const asked = { plan: plan && (() => plan(args)), words, keys };
-    transaction.queued.push({ ...asked, isWrite, isOfConnection, goesAlone, run });
-    return { type: 'status', text: 'QUEUED' };
-  }
-
   private run(command: Command, args: readonly Buffer[]): Reply | Promise<Reply> {
     try {
-      const { run, plan } = command;
-      if (run !== undefined) return run(this.client, args);
-      return plan === undefined ? null : carryOut(this.client.requests, plan(args));
+      return command.run === undefined
+        ? runByPlan(this.client.requests, command, args)
+        : command.run(this.client, args);
     } catch (error) {
       return this.failure(command, error);
     }
@@ -482,8 +476,3 @@ export class RedisConnection implements Holder, SocketReader {
 }
 
 const NOT_QUEUED = new Set(['multi', 'exec', 'discard', 'watch', 'quit', 'reset']);
-
-/** Its later keys would be overtaken by what comes behind it. */
-function mustGoAlone(command: Command, args: readonly Buffer[]): boolean {
-  return command.goesAlone === true || args.length > LIMITS.maxRequestsPerRedisConnection;
-}

@@ -17,6 +17,8 @@ import { ReplyBuffer } from './replies.js';
 
 /** Of a reply for those that were asked for together with it. */
 const LONGEST_WAIT_MS = 10;
+/** Of a turn, for all long pipelines together. Node reads up to 2 MiB of each socket in one. */
+const PIPELINES_MS = 8;
 
 export class RedisServer {
   private readonly server: Server;
@@ -27,6 +29,9 @@ export class RedisServer {
   private readonly clients = new Set<RedisClient>();
   private readonly shared: SharedByConnections;
   private readonly waitingForRoom = new Set<RedisConnection>();
+  private readonly waitingForTime = new Set<RedisConnection>();
+  /** Of this turn of the event loop; undefined while there has been no long pipeline. */
+  private pipelinesUntilMs: number | undefined;
   private dueForFlush: RedisConnection[] = [];
   private plannedForFlush: RedisConnection[] = [];
   private readonly stats = new CommandStats();
@@ -40,6 +45,7 @@ export class RedisServer {
       logger,
       memory: new InputMemory(LIMITS.maxLargeBytesInFlight, eventLoopScheduler),
       underWay: 0,
+      hasTimeFor: (connection) => this.hasTimeFor(connection),
       waitForRoom: (connection) => void this.waitingForRoom.add(connection),
       onAnswered: () => this.onAnswered(),
       flushLater: (connection) => this.flushLater(connection),
@@ -118,6 +124,23 @@ export class RedisServer {
     this.clients.delete(connection.client);
     this.waitingForRoom.delete(connection);
     if (this.connections.size === 0) this.onEmpty?.();
+  }
+
+  private hasTimeFor(connection: RedisConnection): boolean {
+    if (this.pipelinesUntilMs === undefined) {
+      this.pipelinesUntilMs = performance.now() + PIPELINES_MS;
+      setImmediate(() => this.onNextTurn());
+    }
+    if (performance.now() < this.pipelinesUntilMs) return true;
+    this.waitingForTime.add(connection);
+    return false;
+  }
+
+  private onNextTurn(): void {
+    const waiting = [...this.waitingForTime];
+    this.waitingForTime.clear();
+    this.pipelinesUntilMs = undefined;
+    for (const connection of waiting) connection.advance();
   }
 
   /** Connections that wait for others take turns, first come first served. */

@@ -37,6 +37,8 @@ export type Reply =
   | { readonly type: 'no-array' }
   /** As it is sent, in the version that the client had when it asked. */
   | { readonly type: 'written'; readonly bytes: Uint8Array }
+  /** The same of a long one. */
+  | { readonly type: 'parts'; readonly parts: readonly Part[] }
   | { readonly type: 'pinned'; readonly value: PinnedValue }
   /** Bulk strings as they are sent, one behind the other. To join the parts would take long by itself. */
   | {
@@ -131,6 +133,8 @@ export function writeReply(sink: ReplySink, reply: Reply, protocol: Protocol): v
     }
     case 'written':
       return sink.bytes(reply.bytes);
+    case 'parts':
+      return reply.parts.forEach((part) => (part instanceof Uint8Array ? sink.bytes(part) : sink.pinned(part)));
     case 'no-array':
       return sink.text(protocol === 3 ? '_\r\n' : '*-1\r\n');
     case 'pinned':
@@ -190,7 +194,9 @@ export function replyBytes(reply: Reply | undefined): number {
   if (reply.type === 'double') return DOUBLE_BYTES;
   if (reply.type === 'written') return reply.bytes.length;
   if (reply.type === 'several') return replyBytes(reply.replies);
-  if (reply.type === 'bulks') return reply.parts.reduce((sum, { length }) => sum + length, 0);
+  if (reply.type === 'bulks' || reply.type === 'parts') {
+    return reply.parts.reduce((sum: number, part) => sum + (part instanceof Uint8Array ? part.length : part.bytes), 0);
+  }
   return reply.type === 'pinned' ? reply.value.bytes : 0;
 }
 
@@ -199,6 +205,7 @@ export function releaseRedisReply(reply: Reply): void {
   if (typeof reply !== 'object' || reply === null || reply instanceof Uint8Array) return;
   if (isList(reply)) reply.forEach(releaseRedisReply);
   else if (reply.type === 'pinned') reply.value.release();
+  else if (reply.type === 'parts') for (const part of reply.parts) if (!(part instanceof Uint8Array)) part.release();
 }
 
 const BLOCK_BYTES = 64 * 1024;
@@ -240,6 +247,11 @@ export class ReplyBuffer implements ReplySink {
   pinned(value: PinnedValue): void {
     this.totalBytes += value.bytes;
     this.parts.push(this.cut(), value);
+  }
+
+  /** Everything, handed over. Nothing is written here afterwards. */
+  take(): readonly Part[] {
+    return [...this.parts, this.cut()];
   }
 
   /** Writes everything to `socket`, and tells how many bytes that are. */

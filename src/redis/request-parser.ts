@@ -68,6 +68,11 @@ export class RequestParser {
     return this.isExcessive ? unread : unread + this.pieceBytes + this.bytes + this.args.length * ARGUMENT_BYTES;
   }
 
+  /** Of a request that is not whole. */
+  get heldWords(): number {
+    return this.args.length;
+  }
+
   /** The next whole request; undefined: more bytes are needed. @throws ProtocolError */
   next(): RedisRequest | undefined {
     while (this.missing === 0) {

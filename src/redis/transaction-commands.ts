@@ -7,23 +7,48 @@ import { DcacheError } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
 import { isWrite, type KeyReply, type KeyRequest, type SeenKey } from '../store/requests.js';
 import { NOT_YET } from '../service/by-old-requests.js';
-import { ALL_KEYS, CommandError, crossSlot, NO_KEYS, type Command, type CommandFlag } from './command.js';
+import { ALL_KEYS, CommandError, crossSlot, mustGoAlone, NO_KEYS, type Command, type CommandFlag } from './command.js';
 import { carryOutAtOnce } from './commands-at-once.js';
+import { databaseBehind } from './database-number.js';
+import { keysAmong } from './keys-among.js';
 import { forEachKey } from './many-keys.js';
 import { failureReply } from './outcomes.js';
-import { Pace } from './pacing.js';
+import { ITEMS_A_PIECE, mapPaced, Pace } from './pacing.js';
 import { tellReplies, type Plan } from './plan.js';
-import type { QueuedCommand, RedisClient, Transaction } from './redis-client.js';
-import { OK, releaseRedisReply, type Reply } from './replies.js';
+import type { QueuedCommand, RedisClient, RedisNode, Transaction } from './redis-client.js';
+import { errorReply, OK, releaseRedisReply, type Reply } from './replies.js';
 
 const FLAGS: readonly CommandFlag[] = ['fast', 'loading', 'stale'];
 const NOTHING_DONE: Reply = { type: 'no-array' };
+const QUEUED: Reply = { type: 'status', text: 'QUEUED' };
+/** What an argument takes beside its bytes. */
+const ARGUMENT_BYTES = 100;
 
 function begin(client: RedisClient): Reply {
   if (client.transaction !== undefined) throw new CommandError('ERR MULTI calls can not be nested');
   client.transaction = { queued: [], database: client.database, isBroken: false, bytes: 0 };
   return OK;
 }
+
+/** Keeps a command until EXEC. There may be half a million, so nothing is made of them yet. */
+export function enqueue(node: RedisNode, transaction: Transaction, queued: QueuedCommand): Reply {
+  const { command, args } = queued;
+  transaction.bytes += args.reduce((sum, { length }) => sum + length + ARGUMENT_BYTES, 0);
+  if (transaction.bytes > LIMITS.maxRedisRequestBytes) {
+    transaction.isBroken = true;
+    return errorReply(`ERR a transaction has at most ${LIMITS.maxRedisRequestBytes} bytes`);
+  }
+  if (command.name === 'select') transaction.database = databaseBehind(node, transaction.database, args);
+  transaction.queued.push(queued);
+  return QUEUED;
+}
+
+/** It asks the store nothing. */
+const isOfConnection = ({ command: { group } }: QueuedCommand): boolean => group === 'connection' || group === 'pubsub';
+const writes = ({ command }: QueuedCommand): boolean => command.flags.includes('write');
+/** Nothing may overtake it, nor be overtaken by it. */
+const goesAlone = (queued: QueuedCommand | undefined): boolean =>
+  queued === undefined || isOfConnection(queued) || mustGoAlone(queued.command, queued.args);
 
 /** What was watched is forgotten in any case. */
 function end(client: RedisClient, command: string): Transaction & { readonly watched: readonly SeenKey[] } {
@@ -35,13 +60,21 @@ function end(client: RedisClient, command: string): Transaction & { readonly wat
 }
 
 /** A command of a transaction: what it asks, or, of one that asks the store nothing, its reply. */
-type Step = { readonly queued: QueuedCommand; readonly plan?: Plan; readonly reply?: Reply };
+interface Step {
+  readonly queued: QueuedCommand;
+  /** Of a command that has a course: its keys. */
+  readonly keys: readonly Buffer[] | undefined;
+  readonly plan?: Plan;
+  readonly reply?: Reply;
+}
 
 function stepOf(queued: QueuedCommand): Step {
+  const { command, args } = queued;
+  const keys = command.course && (command.keysOf?.(args) ?? keysAmong(command, args));
   try {
-    return queued.plan === undefined ? { queued } : { queued, plan: queued.plan() };
+    return command.plan === undefined ? { queued, keys } : { queued, keys, plan: command.plan(args) };
   } catch (error) {
-    return { queued, reply: failureReply(error, true) };
+    return { queued, keys, reply: failureReply(error, true) };
   }
 }
 
@@ -49,37 +82,39 @@ async function execute(client: RedisClient): Promise<Reply> {
   const { queued, isBroken, watched } = end(client, 'EXEC');
   if (isBroken) throw new CommandError('EXECABORT Transaction discarded because of previous errors.');
   // Too many for one step: even to plan them all at once would hold everybody up.
-  if (watched.length === 0 && queued.length > LIMITS.maxTransactionRequests) return inOrder(queued);
-  const steps = queued.map(stepOf);
+  if (watched.length === 0 && queued.length > LIMITS.maxTransactionRequests) return inOrder(client, queued);
+  const steps = queued.length > ITEMS_A_PIECE ? await new Pace().through(mapPaced(queued, stepOf)) : queued.map(stepOf);
   const requests = steps.flatMap(({ plan }) => plan?.requests ?? []);
-  const isAboutKeys = queued.every(({ plan, keys, isOfConnection }) => (plan ?? keys) !== undefined || isOfConnection);
+  const isAboutKeys = queued.every(
+    (each) => (each.command.plan ?? each.command.course) !== undefined || isOfConnection(each),
+  );
   const { service } = client.node;
-  const keys = [...[...watched, ...requests].map(({ key }) => key), ...queued.flatMap((each) => each.keys ?? [])];
+  const keys = [...[...watched, ...requests].map(({ key }) => key), ...steps.flatMap((each) => each.keys ?? [])];
   const areTogether = service.areTogether(keys);
   const [first] = requests;
   if (service.hasTransactions && isAboutKeys && areTogether && keys.length > 0) {
     // Many clients send every pipeline as a transaction, however long it is.
     if (steps.some(decidesByWhatIsThere)) {
       if (watched.length > 0 || queued.length > 1) {
-        return (await whereKeysAre(client, steps, keys, watched)) ?? inOrder(queued);
+        return (await whereKeysAre(client, steps, keys, watched)) ?? inOrder(client, queued);
       }
     } else if (first !== undefined && (watched.length > 0 || requests.length > 1)) {
       const done = await atOnce(client, steps, { type: 'transaction', key: first.key, unchanged: watched, requests });
-      return done ?? inOrder(queued);
+      return done ?? inOrder(client, queued);
     }
   }
   if (watched.length > 0) {
     // What is seen unchanged now may be changed before the first write.
-    const changes = !isAboutKeys || queued.some((each) => each.isWrite);
+    const changes = !isAboutKeys || queued.some(writes);
     if (changes && !service.hasTransactions) throw new CommandError(`ERR ${NOT_YET}`);
     if (changes) throw areTogether ? onlyKeys() : crossSlot(client.node.owners);
     if (!(await areUnchanged(client, watched))) return NOTHING_DONE;
   }
-  return inOrder(queued);
+  return inOrder(client, queued);
 }
 
-function decidesByWhatIsThere({ queued, plan }: Step): boolean {
-  return queued.keys !== undefined || (plan?.atOnce?.unchanged.length ?? 0) > 0;
+function decidesByWhatIsThere({ keys, plan }: Step): boolean {
+  return keys !== undefined || (plan?.atOnce?.unchanged.length ?? 0) > 0;
 }
 
 /** As `atOnce`, for commands of which some decide by what they read. */
@@ -89,9 +124,9 @@ async function whereKeysAre(
   keys: readonly Uint8Array[],
   watched: readonly SeenKey[],
 ): Promise<Reply | undefined> {
-  const isAsked = ({ queued, reply }: Step): boolean => !queued.isOfConnection && reply === undefined;
-  const commands = steps.filter(isAsked).map(({ queued }) => queued.words);
-  const readsOnly = !steps.some(({ queued }) => queued.isWrite);
+  const isAsked = ({ queued, reply }: Step): boolean => !isOfConnection(queued) && reply === undefined;
+  const commands = steps.filter(isAsked).map(({ queued: { command, args } }) => [Buffer.from(command.name), ...args]);
+  const readsOnly = !steps.some(({ queued }) => writes(queued));
   const list = { watched, commands, readsOnly };
   const answer = await client.requests.alone((ask) => carryOutAtOnce(client, ask, keys, list));
   if (answer === 'changed') return NOTHING_DONE;
@@ -107,7 +142,7 @@ async function whereKeysAre(
   const told: Reply[] = [];
   for (const step of steps) {
     if (isAsked(step)) told.push({ type: 'written', bytes: replies.next().value ?? EMPTY_BYTES });
-    else told.push(step.reply ?? (await step.queued.run()));
+    else told.push(step.reply ?? (await client.run(step.queued)));
   }
   return told;
 }
@@ -136,7 +171,7 @@ async function atOnce(
   const told: Reply[] = [];
   let place = 0;
   for (const { queued, plan, reply } of steps) {
-    if (plan === undefined) told.push(reply ?? (await queued.run()));
+    if (plan === undefined) told.push(reply ?? (await client.run(queued)));
     else told.push(tell(plan, replies.slice(place, (place += plan.requests.length))));
   }
   return told;
@@ -151,16 +186,16 @@ function tell(plan: Plan, replies: readonly KeyReply[]): Reply {
 }
 
 /** As outside of a transaction: the store keeps the order of each key, and others go side by side. */
-async function inOrder(queued: readonly QueuedCommand[]): Promise<Reply> {
+async function inOrder(client: RedisClient, queued: readonly QueuedCommand[]): Promise<Reply> {
   const replies: Reply[] = [];
   const pace = new Pace();
   try {
     for (let from = 0; from < queued.length;) {
       let end = from + 1;
       const most = from + LIMITS.maxRequestsPerRedisConnection;
-      if (queued[from]?.goesAlone === false) while (end < most && queued[end]?.goesAlone === false) end++;
+      if (!goesAlone(queued[from])) while (end < most && !goesAlone(queued[end])) end++;
       await pace.pause();
-      const together = await forEachKey(queued.slice(from, end), ({ run }) => run(), releaseRedisReply);
+      const together = await forEachKey(queued.slice(from, end), client.run, releaseRedisReply);
       for (const reply of together) replies.push(reply);
       from = end;
     }

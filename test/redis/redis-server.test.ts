@@ -54,6 +54,19 @@ describe('a pipeline', () => {
     expect(replies).toEqual(['$1\r\nA\r\n', '$1\r\nB\r\n', '+PONG\r\n', '$1\r\nC\r\n']);
   });
 
+  test('that takes long lets others have their turn', async () => {
+    const began = performance.now();
+    const clock = vi.spyOn(performance, 'now').mockImplementation(() => began + asked.length);
+    const askedInTurns = new Set<number>();
+    const look = (): void => {
+      if (askedInTurns.add(asked.length) && asked.length < 120) setImmediate(look);
+    };
+    client.send(Buffer.concat(Array.from({ length: 120 }, (_, i) => request('SET', `k${i}`, 'v'))));
+    look();
+    await arrived(120).finally(() => clock.mockRestore());
+    expect([...askedInTurns].some((count) => count > 0 && count < 120)).toBe(true);
+  });
+
   test('does not keep what is ready for long when a request behind it takes its time', async () => {
     send('GET a', 'GET b');
     await arrived(2);
