@@ -6,11 +6,14 @@ export class Arguments {
   readonly machine: Machine;
   private readonly name: string;
   readonly values: Values;
+  /** Whoever calls can go on later (pause.ts). */
+  readonly mayPause: boolean;
 
-  constructor(machine: Machine, name: string, values: Values) {
+  constructor(machine: Machine, name: string, values: Values, mayPause = false) {
     this.machine = machine;
     this.name = name;
     this.values = values;
+    this.mayPause = mayPause;
   }
 
   get count(): number {
@@ -97,7 +100,7 @@ export function functionsOf(
     const run = (values: Values): Values => {
       machine.step(CALL_STEPS);
       machine.pass(values.length);
-      return work(new Arguments(machine, name, values));
+      return work(new Arguments(machine, name, values, machine.pausable === run));
     };
     return [name, run];
   });

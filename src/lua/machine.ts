@@ -2,11 +2,12 @@
  * What scripts run on: how much they may do, and what their operators mean where that is more than arithmetic. One script runs at a time.
  */
 import { stepsToWrite } from './number-text.js';
-import type { Outcome, Paused } from './pause.js';
+import { type Outcome, Paused } from './pause.js';
 import {
   LuaTable,
   isTruthy,
   LuaError,
+  NOTHING,
   NULL,
   toNumber,
   toText,
@@ -99,6 +100,18 @@ export class Machine {
     const { paused } = this;
     this.pausable = this.paused = undefined;
     return paused ?? values;
+  }
+
+  /** What a function of a library returns that may pause, and does so behind each of its pieces. */
+  inPieces(pieces: Iterator<undefined, Values>): Values {
+    const goOn = (): Values | Paused => {
+      const next = pieces.next();
+      return next.done === true ? next.value : new Paused(goOn);
+    };
+    const outcome = goOn();
+    if (!(outcome instanceof Paused)) return outcome;
+    this.paused = outcome;
+    return NOTHING;
   }
 
   get bytesLeft(): number {

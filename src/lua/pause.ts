@@ -1,5 +1,5 @@
 /**
- * A script that lets others have their turn. It pauses between two rounds of a loop, and each block and call around that hands on what it has left to do.
+ * A script that lets others have their turn. It pauses between two rounds of a loop, or in a long command, and each block and call around that hands on what it has left to do.
  * Only calls do so that are a statement, or all that one assigns or returns: what is called from within an expression or by a library runs to its end.
  */
 import type { Values } from './values.js';

@@ -31,7 +31,7 @@ export interface OrderedOptions {
   readonly pageBytes?: number;
 }
 
-const PAGE_BYTES = 1024;
+export const PAGE_BYTES = 1024;
 /** Elements for which reading ahead pays. */
 const WORTH_READING_AHEAD = 256;
 /** At a time: whoever is asked may let others have their turn. */

@@ -4,6 +4,7 @@
  */
 import { DcacheError } from '../base/errors.js';
 import type { KeyReply, KeyRequest, SeenKey } from '../store/requests.js';
+import type { Paced } from './pacing.js';
 import type { Reply } from './replies.js';
 
 export type KeyAnswer = Exclude<KeyReply, { readonly type: 'rejected' }>;
@@ -73,6 +74,26 @@ export function goThrough(course: Course, carryOut: (request: KeyRequest) => Key
   while (next.done !== true) {
     if (next.value === undefined) onPause?.();
     const reply = next.value === undefined ? NOTHING : carryOut(next.value);
+    if (reply.type === 'rejected') throw new DcacheError(reply.code, reply.message);
+    next = course.next(reply);
+  }
+  return next.value;
+}
+
+/** Between two pauses: some milliseconds. A request counts as a page. */
+const BYTES_A_PIECE = 128 * 1024;
+const REQUEST_BYTES = 1024;
+
+/** The same in several turns. */
+export function* goThroughPaced(course: Course, carryOut: (request: KeyRequest) => KeyReply): Paced<Reply> {
+  let next = course.next();
+  for (let bytes = 0; next.done !== true;) {
+    if (next.value === undefined || bytes >= BYTES_A_PIECE) {
+      bytes = 0;
+      yield;
+    }
+    const reply = next.value === undefined ? NOTHING : carryOut(next.value);
+    bytes += REQUEST_BYTES + (reply.type === 'get' ? (reply.value?.length ?? 0) : 0);
     if (reply.type === 'rejected') throw new DcacheError(reply.code, reply.message);
     next = course.next(reply);
   }

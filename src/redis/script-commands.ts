@@ -1,20 +1,20 @@
 /** Scripts in Lua, about keys that they declare and others that lie with them. They run where their keys are decided (scripts/script-runner.ts), all at once or not at all. */
 import { createHash } from 'node:crypto';
-import { bytesEqual, concatBytes, EMPTY_BYTES } from '../base/bytes.js';
+import { EMPTY_BYTES } from '../base/bytes.js';
 import { DcacheError } from '../base/errors.js';
 import type { Ask } from '../service/ask.js';
 import type { Script } from '../store/requests.js';
-import { KeyNeeded, LONG_SIGN, type ScriptAnswer, type ScriptEngine } from '../store/scripts.js';
+import { KeyNeeded, type ScriptAnswer, type ScriptEngine } from '../store/scripts.js';
 import { mayUseChannel } from '../links/pubsub/rights.js';
 import { arg, CommandError, crossSlot, int64, NO_KEYS, word, type Command, type CommandFlag } from './command.js';
 import { forEachKey } from './many-keys.js';
 import { failureReply } from './outcomes.js';
-import { askProgram, runInTurn } from './programs-in-turn.js';
+import { askProgram, askScript, runInTurn } from './programs-in-turn.js';
 import type { RedisClient } from './redis-client.js';
 import { CHANNEL_NOT_ALLOWED } from './pubsub-commands.js';
 import { errorReply, OK, type Reply } from './replies.js';
 import { makeLists, wantedLists } from './scripts/key-lists.js';
-import { encodeProgram, type KeyList, type ScriptScope, TOO_MUCH_AT_ONCE } from './scripts/program.js';
+import { encodeProgram, type KeyList, type ScriptScope } from './scripts/program.js';
 import { messagesIn } from './scripts/published.js';
 
 const FLAGS: readonly CommandFlag[] = ['noscript', 'stale', 'movablekeys'];
@@ -131,11 +131,7 @@ async function execute(call: Call, text: Buffer, ask?: Ask): Promise<Uint8Array>
   if (!service.areTogether(keys)) throw crossSlot(owners);
   const named = keys.length === 0 ? [key] : keys;
   const byItself = async (askNow: Ask, whole: Script): Promise<Uint8Array> => {
-    let told = await askProgram(askNow, named, whole);
-    if (service.hasDatabases && bytesEqual(told, TOO_MUCH_AT_ONCE)) {
-      const program = concatBytes([Uint8Array.of(LONG_SIGN), whole.program]);
-      told = await askProgram(askNow, named, { program, readsOnly });
-    }
+    const told = await (service.hasDatabases ? askScript : askProgram)(askNow, named, whole);
     return withLists(call, text, told, askNow);
   };
   if (ask !== undefined) return byItself(ask, scriptWith(text));

@@ -4,6 +4,7 @@
  */
 import { EMPTY_BYTES, toLatin1 } from '../base/bytes.js';
 import { DcacheError } from '../base/errors.js';
+import { LargeMap } from '../base/large-map.js';
 import { applyChange, namesOf } from './commands/change-hash.js';
 import type { RequestOf, ValueWriteCommand } from './commands/command.js';
 import { partOf } from './commands/get.js';
@@ -37,7 +38,7 @@ export class DraftStore {
   private nowMs = 0;
   private script = 0;
   /** Of a long script: keys that it has deleted without finding them, of which nothing more is kept. */
-  private absent: Set<string> | undefined;
+  private absent: LargeMap<true> | undefined;
   /** Keys that were there when they were looked at. */
   foundKeys = 0;
   private knowsCollections = false;
@@ -122,7 +123,7 @@ export class DraftStore {
 
   /** For a long script, whose keys somebody watches (`hasSeen`). */
   keepLittle(): void {
-    this.absent = new Set();
+    this.absent = new LargeMap();
   }
 
   hasSeen(key: Uint8Array): boolean {
@@ -145,7 +146,7 @@ export class DraftStore {
     const name = toLatin1(key);
     const found = this.keys.has(name) ? undefined : this.read({ type: 'inspect', key });
     if (found?.type !== 'inspect' || found.found) return false;
-    this.absent.add(name);
+    this.absent.set(name, true);
     return true;
   }
 

@@ -1,5 +1,6 @@
 /** Scripts as those know them who decide requests. What they are written in is the business of redis/scripts/. */
 import type { ReadKey } from './draft-store.js';
+import { concatBytes } from '../base/bytes.js';
 import { DcacheError } from '../base/errors.js';
 import type { KeyEvent, KeyRequest, KvRequest, Script, SeenKey } from './requests.js';
 
@@ -10,7 +11,11 @@ export function isScripted(request: KvRequest): request is ScriptedTransaction {
 }
 
 /** Stands before the program of a script that is to run in turns. From cluster version 5 on. */
-export const LONG_SIGN = 129;
+const LONG_SIGN = 129;
+
+export function asLongProgram(program: Uint8Array): Uint8Array {
+  return concatBytes([Uint8Array.of(LONG_SIGN), program]);
+}
 
 export function isLongScript(request: KvRequest): boolean {
   return isScripted(request) && request.script.program[0] === LONG_SIGN;

@@ -5,7 +5,7 @@ import { assert } from '../../src/base/assert.js';
 import { DcacheError } from '../../src/base/errors.js';
 import { NULL_LOGGER } from '../../src/base/log.js';
 import type { KvReply, KvRequest } from '../../src/store/requests.js';
-import { LONG_SIGN, type ScriptEngine } from '../../src/store/scripts.js';
+import { asLongProgram, type ScriptEngine } from '../../src/store/scripts.js';
 import type { KeyWatch } from '../../src/store/watch/key-watch.js';
 import type { Rephrased } from './rephrase.js';
 
@@ -63,7 +63,7 @@ export function asScript(request: KvRequest, builds: boolean, isLong: boolean): 
     request: {
       ...{ type: 'transaction', key: declared, unchanged: [], requests: [{ type: 'get', key: declared }] },
       script: {
-        program: isLong ? Buffer.concat([Buffer.of(LONG_SIGN), program]) : program,
+        program: isLong ? asLongProgram(program) : program,
         readsOnly: request.type === 'get',
       },
     },

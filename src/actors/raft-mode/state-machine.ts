@@ -23,8 +23,8 @@ interface Begun {
   readonly deletes?: LastDeletes | undefined;
 }
 
-/** A few milliseconds. */
-const DELETES_A_TURN = 1_024;
+/** A few milliseconds, with the cleaning that they bring about. */
+const DELETES_A_TURN = 256;
 
 export class StateMachine {
   readonly store: KvStore;

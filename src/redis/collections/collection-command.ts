@@ -1,7 +1,16 @@
 /** Commands about collections that are decided where their keys are (plan.ts), by themselves as well as in scripts and transactions. */
 import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
-import { type Command, CommandError, type CommandGroup, crossSlot, goesOneByOne, ONE_KEY } from '../command.js';
+import { asLongProgram } from '../../store/scripts.js';
+import {
+  type Command,
+  CommandError,
+  type CommandGroup,
+  crossSlot,
+  goesOneByOne,
+  ONE_KEY,
+  runsInTurns,
+} from '../command.js';
 import { askCommands } from '../commands-at-once.js';
 import { keysAmong } from '../keys-among.js';
 import type { Course } from '../plan.js';
@@ -77,7 +86,9 @@ export async function runCourse(
       const answer = await askCommands(ask, keys, { program, readsOnly });
       if (answer !== 'tooLarge' || course === undefined) return replyOf(answer);
       if (goesOneByOne(command)) return oneByOne(ask, course(args), client.protocol);
-      return command.inSteps?.suits(args) === true ? command.inSteps.run(client, ask, args) : replyOf(answer);
+      if (command.inSteps?.suits(args) === true) return command.inSteps.run(client, ask, args);
+      if (!runsInTurns(command) || !node.service.hasDatabases) return replyOf(answer);
+      return replyOf(await askCommands(ask, keys, { program: asLongProgram(program), readsOnly }));
     },
   });
 }

@@ -225,8 +225,11 @@ function* removeEqual(args: readonly Buffer[]): Course {
   const from = count < 0 ? 'right' : 'left';
   const places = yield* list.find(arg(args, 2), { from, count: count === 0 ? Infinity : Math.abs(count) });
   // From the end, so that the places before stay what they are.
-  places.sort((a, b) => b - a);
-  for (const place of places) yield* list.discard(place, place + 1);
+  if (from === 'left') places.reverse();
+  for (const [i, place] of places.entries()) {
+    yield* list.discard(place, place + 1);
+    if ((i + 1) % ITEMS_A_PIECE === 0) yield;
+  }
   yield* list.save();
   return places.length;
 }

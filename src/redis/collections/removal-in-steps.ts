@@ -3,7 +3,7 @@ import { toLatin1 } from '../../base/bytes.js';
 import type { Ask } from '../../service/ask.js';
 import { databaseOf } from '../../store/databases.js';
 import { arg, type Command, type CommandGroup } from '../command.js';
-import { askProgram } from '../programs-in-turn.js';
+import { askScript } from '../programs-in-turn.js';
 import type { RedisClient } from '../redis-client.js';
 import type { Reply } from '../replies.js';
 import { encodeProgram } from '../scripts/program.js';
@@ -44,7 +44,7 @@ async function removeInSteps(
   const scope = { database: databaseOf(key), isCluster: false, declared: 1, prefixes: [] };
   const script = { program: encodeProgram({ text, args: args.slice(1), protocol, scope }), readsOnly: false };
   for (let removed = 0; ;) {
-    const bytes = messagesIn(await askProgram(ask, [key], script)).reply;
+    const bytes = messagesIn(await askScript(ask, [key], script)).reply;
     const count = /^:(\d+)\r\n$/.exec(toLatin1(bytes))?.[1];
     // Somebody has put something else there meanwhile.
     if (count === undefined) return { type: 'written', bytes };

@@ -1,12 +1,15 @@
 /** The commands of a transaction, one after the other on a copy of their keys. */
+import { MalformedBytes } from '../../base/byte-reader.js';
 import { EMPTY_BYTES } from '../../base/bytes.js';
 import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import type { PinnedValue } from '../../store/requests.js';
 import type { ScriptAnswer } from '../../store/scripts.js';
 import type { KeyWatch } from '../../store/watch/key-watch.js';
+import { writtenInPieces } from '../large-replies.js';
+import type { Paced } from '../pacing.js';
 import { type Protocol, type Reply, replyBytes, type ReplySink, writeReply } from '../replies.js';
-import { commandWithin, type CommandsWithin, readWithin } from './commands-within.js';
+import { commandInTurns, commandWithin, type CommandsWithin, readWithin } from './commands-within.js';
 import { type CommandList, encodeReplies } from './program.js';
 
 export function runCommands(within: CommandsWithin, list: CommandList, watch?: KeyWatch): ScriptAnswer {
@@ -28,6 +31,27 @@ export function runCommands(within: CommandsWithin, list: CommandList, watch?: K
       replies.push(written(reply, protocol));
     }
     return { told: encodeReplies(replies), isStopped: false };
+  } catch (error) {
+    if (error instanceof DcacheError && error.code === 'VALUE_TOO_LARGE') return tooLarge();
+    throw error;
+  }
+}
+
+/** The same of one command that goes through much of a collection, in several turns. */
+export function* runCommandInTurns(within: CommandsWithin, list: CommandList, watch?: KeyWatch): Paced<ScriptAnswer> {
+  const { watched, commands, protocol, yields = [] } = list;
+  const [words] = commands;
+  if (words === undefined || commands.length > 1 || watched.length > 0)
+    throw new MalformedBytes('one command runs in turns');
+  try {
+    if (isSpokenFor(within, yields, watch)) return { told: encodeReplies('changed'), isStopped: false };
+    const reply = yield* commandInTurns(
+      within,
+      words.map((word) => Buffer.from(word)),
+    );
+    if (replyBytes(reply) > LIMITS.maxTransactionBytes) return tooLarge();
+    const told = encodeReplies([written(yield* writtenInPieces(reply, protocol), protocol)]);
+    return { told, events: within.events ?? [], isStopped: false };
   } catch (error) {
     if (error instanceof DcacheError && error.code === 'VALUE_TOO_LARGE') return tooLarge();
     throw error;

@@ -21,7 +21,8 @@ import { arg, type Command, CommandError, waysTogether } from '../command.js';
 import { databaseNumber, NOT_YET } from '../database-number.js';
 import { inDatabase } from '../keys-among.js';
 import { failureReply } from '../outcomes.js';
-import { type Course, goThrough, type Plan, tellReplies } from '../plan.js';
+import type { Paced } from '../pacing.js';
+import { type Course, goThrough, goThroughPaced, type Plan, tellReplies } from '../plan.js';
 import { OK, type Reply } from '../replies.js';
 import { witness } from './command-events.js';
 import type { KeyLists } from './key-lists.js';
@@ -66,20 +67,8 @@ const ABOUT_ALL = new Set(['scan', 'keys', 'randomkey', 'dbsize', 'flushdb', 'fl
 /** Carries a command out. What fails is a reply. */
 export function commandWithin(within: CommandsWithin, all: readonly Buffer[]): Reply {
   try {
-    const [name, words] = [textOf(all[0] ?? EMPTY_BYTES).toLowerCase(), all.slice(1)];
-    const command = within.table.get(name);
-    if (command === undefined) {
-      const reason = whyAbsent(name);
-      const told = reason === undefined ? '' : `: ${name.toUpperCase()}; ${reason}`;
-      throw new CommandError(`ERR Unknown Redis command called from script${told}`);
-    }
-    const { arity } = command;
-    if (arity > 0 ? all.length !== arity : all.length < -arity) {
-      throw new CommandError('ERR Wrong number of args calling Redis command from script');
-    }
-    if (within.isReadOnly && command.flags.includes('write')) {
-      throw new CommandError('ERR Write commands are not allowed from read-only scripts.');
-    }
+    const [command, words] = [commandOf(within, all), all.slice(1)];
+    const { name } = command;
     const plain = withoutKeys(within, name, words);
     if (plain !== undefined) return plain;
     if (name === 'publish' || name === 'spublish') return publish(within, name, words);
@@ -93,11 +82,47 @@ export function commandWithin(within: CommandsWithin, all: readonly Buffer[]): R
     if (!ABOUT_ALL.has(name)) throw new CommandError('ERR This Redis command is not allowed from script');
     throw new CommandError(`ERR ${name.toUpperCase()} is about all keys; ask for it outside of the script`);
   } catch (error) {
-    // A defect, or a stack that is full: the draft is perhaps half changed.
-    if (!(error instanceof CommandError || error instanceof DcacheError)) throw error;
-    if (within.refusesLarge && error instanceof DcacheError && error.code === 'VALUE_TOO_LARGE') throw error;
-    return failureReply(error, true);
+    return failed(within, error);
   }
+}
+
+/** The same, with the pauses that its course makes. */
+export function* commandInTurns(within: CommandsWithin, all: readonly Buffer[]): Paced<Reply> {
+  try {
+    const command = commandOf(within, all);
+    if (command.plan !== undefined || command.course === undefined) return commandWithin(within, all);
+    const args = inDatabase(within.scope?.database ?? 0, command, all.slice(1));
+    const { carryOut: ask, onReply } = witnessed(within, command, args);
+    return onReply(yield* goThroughPaced(command.course(args), ask));
+  } catch (error) {
+    return failed(within, error);
+  }
+}
+
+/** @throws CommandError */
+function commandOf({ table, isReadOnly }: CommandsWithin, all: readonly Buffer[]): Command {
+  const name = textOf(all[0] ?? EMPTY_BYTES).toLowerCase();
+  const command = table.get(name);
+  if (command === undefined) {
+    const reason = whyAbsent(name);
+    const told = reason === undefined ? '' : `: ${name.toUpperCase()}; ${reason}`;
+    throw new CommandError(`ERR Unknown Redis command called from script${told}`);
+  }
+  const { arity } = command;
+  if (arity > 0 ? all.length !== arity : all.length < -arity) {
+    throw new CommandError('ERR Wrong number of args calling Redis command from script');
+  }
+  if (isReadOnly && command.flags.includes('write')) {
+    throw new CommandError('ERR Write commands are not allowed from read-only scripts.');
+  }
+  return command;
+}
+
+function failed({ refusesLarge }: CommandsWithin, error: unknown): Reply {
+  // A defect, or a stack that is full: the draft is perhaps half changed.
+  if (!(error instanceof CommandError || error instanceof DcacheError)) throw error;
+  if (refusesLarge && error instanceof DcacheError && error.code === 'VALUE_TOO_LARGE') throw error;
+  return failureReply(error, true);
 }
 
 /** Nobody knows yet how many will get it. */
@@ -125,26 +150,40 @@ function carryOut(within: CommandsWithin, plan: Plan): Reply {
 }
 
 function follow(within: CommandsWithin, command: Command, args: readonly Buffer[], course: Course): Reply {
+  const { events, onPause } = within;
+  if (events === undefined) return goThrough(course, (request) => askDeclared(within, request), onPause);
+  const { carryOut: ask, onReply } = witnessed(within, command, args);
+  return onReply(goThrough(course, ask, onPause));
+}
+
+/** The way of a course to its keys, on which is noted what happens to them. */
+interface Witnessed {
+  readonly carryOut: (request: KeyRequest) => KeyReply;
+  readonly onReply: (reply: Reply) => Reply;
+}
+
+function witnessed(within: CommandsWithin, command: Command, args: readonly Buffer[]): Witnessed {
   const { events } = within;
-  if (events === undefined) return goThrough(course, (request) => askDeclared(within, request), within.onPause);
   const written = new Set<string>();
-  const eventsBy = witness({
-    command,
-    args,
-    isWritten: (key) => written.has(textOf(key)),
-    isThere: (key) => readWithin(within, 'exists', [key]) === 1,
-    read: (name, ...words) => readWithin(within, name, words),
-  });
-  const reply = goThrough(
-    course,
-    (request) => {
+  const eventsBy =
+    events &&
+    witness({
+      command,
+      args,
+      isWritten: (key) => written.has(textOf(key)),
+      isThere: (key) => readWithin(within, 'exists', [key]) === 1,
+      read: (name, ...words) => readWithin(within, name, words),
+    });
+  return {
+    carryOut(request) {
       if (isWrite(request)) written.add(textOf(request.key));
       return askDeclared(within, request);
     },
-    within.onPause,
-  );
-  events.push(...(eventsBy?.(reply) ?? []));
-  return reply;
+    onReply(reply) {
+      events?.push(...(eventsBy?.(reply) ?? []));
+      return reply;
+    },
+  };
 }
 
 /**

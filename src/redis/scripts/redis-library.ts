@@ -3,10 +3,10 @@ import { createHash } from 'node:crypto';
 import type { Logger } from '../../base/log.js';
 import type { Arguments, Builtin } from '../../lua/arguments.js';
 import { general, stepsToWrite } from '../../lua/number-text.js';
-import { LuaTable, LuaError, NOTHING, type Value } from '../../lua/values.js';
+import { LuaTable, LuaError, NOTHING, type Value, type Values } from '../../lua/values.js';
 import { REDIS_VERSION } from '../connection-commands.js';
-import type { Protocol, Reply } from '../replies.js';
-import { isError } from '../replies.js';
+import { mapPaced, type Paced } from '../pacing.js';
+import { isError, isList, type Protocol, type Reply } from '../replies.js';
 import { luaValue } from './lua-replies.js';
 
 /** Where `redis.log` goes, and defects. */
@@ -16,6 +16,8 @@ export type ScriptLog = Pick<Logger, 'debug' | 'info' | 'warn' | 'error'>;
 export interface ScriptHost {
   /** Carries a command out. What fails is a reply. */
   command(words: readonly Buffer[]): Reply;
+  /** The same for a script that runs in turns. */
+  commandInTurns(words: readonly Buffer[]): Paced<Reply>;
   readonly log: ScriptLog;
   /** In which commands answer. */
   protocol: Protocol;
@@ -62,7 +64,8 @@ function raised(args: Arguments, err: string): LuaError {
 
 /** @param host the one whose script runs */
 export function redisLibrary(host: () => ScriptHost): Readonly<Record<string, Builtin>> {
-  const ask = (args: Arguments): Reply => {
+  /** Or why they are none. */
+  const wordsOf = (args: Arguments): readonly Buffer[] | Refusal => {
     const { values, machine } = args;
     const words: Buffer[] = [];
     let steps = COMMAND_STEPS + values.length * WORD_STEPS;
@@ -76,13 +79,32 @@ export function redisLibrary(host: () => ScriptHost): Readonly<Record<string, Bu
     machine.step(steps);
     if (values.length === 0) return refusal('Please specify at least one argument for this redis lib call');
     if (words.length < values.length) return refusal('Lua redis lib command arguments must be strings or integers');
-    return host().command(words);
+    return words;
   };
-  const told = (args: Arguments, reply: Reply): Value => {
-    const value = luaValue(reply, host().protocol);
-    if (typeof value === 'string') args.machine.make(value.length);
-    if (value instanceof LuaTable) args.machine.step(value.length * ITEM_STEPS);
-    return value;
+  const told = ({ machine }: Arguments, value: Value, raises: boolean): Values => {
+    if (typeof value === 'string') machine.make(value.length);
+    if (value instanceof LuaTable) machine.step(value.length * ITEM_STEPS);
+    if (raises) throw new LuaError(value, machine.line);
+    return [value];
+  };
+  const inTurns = function* (args: Arguments, words: readonly Buffer[], raises: boolean): Paced<Values> {
+    const { protocol } = host();
+    const reply = yield* host().commandInTurns(words);
+    if (!isList(reply)) return told(args, luaValue(reply, protocol), raises && isError(reply));
+    const items = yield* mapPaced(reply, (item) => {
+      args.machine.step(ITEM_STEPS);
+      return luaValue(item, protocol);
+    });
+    return [new LuaTable(items)];
+  };
+  /** @param raises what fails is an error of the script */
+  const call = (raises: boolean): Builtin => {
+    return (args) => {
+      const words = wordsOf(args);
+      if (args.mayPause && !('type' in words)) return args.machine.inPieces(inTurns(args, words, raises));
+      const reply = 'type' in words ? words : host().command(words);
+      return told(args, luaValue(reply, host().protocol), raises && isError(reply));
+    };
   };
   const answer = (field: 'err' | 'ok'): Builtin => {
     return (args) => {
@@ -95,13 +117,8 @@ export function redisLibrary(host: () => ScriptHost): Readonly<Record<string, Bu
     };
   };
   return {
-    call(args) {
-      const reply = ask(args);
-      const value = told(args, reply);
-      if (isError(reply)) throw new LuaError(value, args.machine.line);
-      return [value];
-    },
-    pcall: (args) => [told(args, ask(args))],
+    call: call(true),
+    pcall: call(false),
     error_reply: answer('err'),
     status_reply: answer('ok'),
     sha1hex(args) {
@@ -145,6 +162,8 @@ export function redisLibrary(host: () => ScriptHost): Readonly<Record<string, Bu
   };
 }
 
-function refusal(text: string): Reply {
+type Refusal = Extract<Reply, { readonly type: 'error' }>;
+
+function refusal(text: string): Refusal {
   return { type: 'error', text: `ERR ${text}` };
 }

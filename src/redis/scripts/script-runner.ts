@@ -25,16 +25,17 @@ import { Interpreter } from '../../lua/interpreter.js';
 import { type Bounds, Stopped } from '../../lua/machine.js';
 import { CompileError } from '../../lua/syntax.js';
 import { LuaError, type LuaFunction, LuaTable, type Value } from '../../lua/values.js';
-import { type Command, CommandError, goesOneByOne } from '../command.js';
+import { type Command, CommandError, goesOneByOne, runsInTurns } from '../command.js';
+import { PAGE_BYTES } from '../../order/ordered.js';
 import { ITEMS_A_PIECE } from '../pacing.js';
 import { isLarge, type Reply } from '../replies.js';
-import { commandWithin, type CommandsWithin } from './commands-within.js';
+import { commandInTurns, commandWithin, type CommandsWithin } from './commands-within.js';
 import { KeyLists } from './key-lists.js';
 import { AnswerTooLong, errorText, luaReply } from './lua-replies.js';
 import { type CommandList, decodeProgram, type Program, textOf, TOO_MUCH_AT_ONCE } from './program.js';
 import { type BatchedProgram, decodeBatch, encodeAllTold } from './program-batch.js';
 import { type PublishedMessage, withMessages } from './published.js';
-import { runCommands } from './command-list.js';
+import { runCommandInTurns, runCommands } from './command-list.js';
 import { REDIS_CONSTANTS, redisLibrary, type ScriptHost, type ScriptLog } from './redis-library.js';
 
 /** Text of scripts that are kept as functions, the ones used last: as functions they take a few hundred times as much. */
@@ -48,6 +49,8 @@ const FIELD_BYTES = 96;
 /** So many times sooner. */
 const EARLY = 6;
 
+/** That one command of a script handles: some 30,000 short elements. */
+const MOST_BYTES_AT_ONCE = 256 * 1024;
 /** A script that is stopped after it has come upon so many keys or elements may run in turns. */
 const MANY_ITEMS = 200;
 /** What it may take then for each: several times of what BullMQ needs to remove a job. */
@@ -74,6 +77,8 @@ export class ScriptRunner implements ScriptEngine {
   private readonly interpreter = new Interpreter(randomInt(2 ** 32));
   private readonly draft = new DraftStore();
   private nowMs = 0;
+  /** It is there for one script, which runs in turns. */
+  private isLong = false;
   private isHere: BuiltKeys = () => true;
   /** By their text. */
   private readonly compiled = new Map<string, Compiled>();
@@ -161,6 +166,8 @@ export class ScriptRunner implements ScriptEngine {
     const { watch } = this;
     const own = new ScriptRunner(this.table, this.log, this.bounds);
     const { draft } = own;
+    own.watch = watch;
+    own.isLong = true;
     own.begin(read, nowMs, isHere, true);
     own.events = watch?.wantsEvents === true ? [] : undefined;
     draft.keepLittle();
@@ -190,7 +197,10 @@ export class ScriptRunner implements ScriptEngine {
     let reply: string;
     try {
       const decoded = decodeProgram(program.subarray(1));
-      if ('commands' in decoded) throw new MalformedBytes('commands do not run in turns');
+      if ('commands' in decoded) {
+        this.left.bytes = LIMITS.maxValueBytes;
+        return yield* runCommandInTurns(this.withinList(readsOnly, keys, 1), decoded, this.watch);
+      }
       const source = textOf(decoded.text);
       try {
         const { run, host } = this.prepare(decoded, source, readsOnly, keys, published);
@@ -258,22 +268,22 @@ export class ScriptRunner implements ScriptEngine {
   }
 
   private repliesTo(list: CommandList, isReadOnly: boolean, keys: readonly KeyRequest[]): ScriptAnswer {
-    const { table, draft, nowMs, events } = this;
-    const names = new Set(keys.map(({ key }) => textOf(key)));
     // It can be done in turns instead, and so gives up early.
     const { commands, watched } = list;
-    const hasOtherWay = commands.length === 1 && watched.length === 0 && hasWayInTurns(table, commands[0] ?? []);
-    const weight = hasOtherWay ? EARLY : 1;
+    const hasOtherWay = commands.length === 1 && watched.length === 0 && hasWayInTurns(this.table, commands[0] ?? []);
+    return runCommands(this.withinList(isReadOnly, keys, hasOtherWay ? EARLY : 1), list, this.watch);
+  }
+
+  /** @param weight of what the commands handle */
+  private withinList(isReadOnly: boolean, keys: readonly KeyRequest[], weight: number): CommandsWithin {
+    const { table, draft, nowMs, events } = this;
+    const names = new Set(keys.map(({ key }) => textOf(key)));
     const onBytes = (bytes: number, fields: number): void => {
       this.left.bytes -= weight * (bytes + fields * FIELD_BYTES);
       if (this.left.bytes < 0) throw new DcacheError('VALUE_TOO_LARGE', 'the commands handle too much at a time');
     };
-    const onPause = hasOtherWay ? (): void => onBytes(0, ITEMS_A_PIECE) : undefined;
-    return runCommands(
-      { table, draft, keys: names, isReadOnly, refusesLarge: true, nowMs, onBytes, onPause, events },
-      list,
-      this.watch,
-    );
+    const onPause = weight > 1 ? (): void => onBytes(0, ITEMS_A_PIECE) : undefined;
+    return { table, draft, keys: names, isReadOnly, refusesLarge: true, nowMs, onBytes, onPause, events };
   }
 
   private replyOf(
@@ -327,22 +337,45 @@ export class ScriptRunner implements ScriptEngine {
         lists: () => (this.lists ??= new KeyLists(scope, draft)),
       },
       published: mayPublish === true ? messages : undefined,
-      onBytes: (bytes, fields) => interpreter.machine.step(bytes / BYTES_A_STEP + fields * FIELD_STEPS),
+      onBytes: (bytes, fields) => {
+        interpreter.machine.step(bytes / BYTES_A_STEP + fields * FIELD_STEPS);
+        // One large element cannot be divided.
+        bytesOfCommand += Math.min(bytes, fields * PAGE_BYTES);
+        if (bytesOfCommand > MOST_BYTES_AT_ONCE && scope !== undefined && !this.isLong) this.maybeGiveUp(name);
+      },
     };
-    const command = (words: readonly Buffer[]): Reply => {
-      const answer = commandWithin(within, words);
+    let [name, bytesOfCommand] = [EMPTY_BYTES, 0];
+    const whole = (answer: Reply): Reply => {
       const reply = isLarge(answer) ? answer.whole() : answer;
       this.longestReply = Math.max(this.longestReply, lengthOf(reply));
       return reply;
     };
     this.longestReply = 0;
-    this.host = { protocol: 2, log: this.log, command };
+    this.host = {
+      protocol: 2,
+      log: this.log,
+      command: (words) => {
+        name = words[0] ?? EMPTY_BYTES;
+        bytesOfCommand = 0;
+        return whole(commandWithin(within, words));
+      },
+      *commandInTurns(words) {
+        return whole(yield* commandInTurns(within, words));
+      },
+    };
     interpreter.setGlobal(
       'KEYS',
       new LuaTable(declared.map((key, i) => texts[i]?.slice(key.length - nameOf(key).length))),
     );
     interpreter.setGlobal('ARGV', new LuaTable(args.map(textOf)));
     return { run, host: this.host };
+  }
+
+  /** A command of a script goes through much of a collection: where that can be done in turns, the script begins anew for it. @throws Stopped */
+  private maybeGiveUp(name: Uint8Array): void {
+    if (!runsInTurns(this.table.get(textOf(name).toLowerCase()))) return;
+    this.longestReply = Math.max(this.longestReply, MANY_ITEMS);
+    throw new Stopped('time');
   }
 
   private errorReply(error: unknown, source: string): string {
@@ -382,17 +415,10 @@ export class ScriptRunner implements ScriptEngine {
   }
 }
 
-/** As collections/one-by-one.ts and removal-in-steps.ts have. */
-function hasWayInTurns(table: ReadonlyMap<string, Command>, words: readonly Uint8Array[]): boolean {
-  const command = table.get(textOf(words[0] ?? EMPTY_BYTES));
-  if (command?.inSteps === undefined) return goesOneByOne(command);
-  try {
-    return command.inSteps.suits(words.slice(1).map((word) => Buffer.from(word)));
-  } catch (error) {
-    // The command will say what is wrong with its words.
-    if (error instanceof CommandError) return false;
-    throw error;
-  }
+/** As collections/collection-command.ts has. */
+function hasWayInTurns(table: ReadonlyMap<string, Command>, [name]: readonly Uint8Array[]): boolean {
+  const command = table.get(textOf(name ?? EMPTY_BYTES));
+  return goesOneByOne(command) || runsInTurns(command);
 }
 
 function lengthOf(reply: Reply): number {

@@ -12,7 +12,7 @@ import type { ClusterView } from '../../../src/cluster/view.js';
 import type { Entry } from '../../../src/raft/types.js';
 import { NO_CAP } from '../../../src/store/reclaim/memory-cap.js';
 import { ALWAYS, FOREVER, type KvReply, type KvRequest } from '../../../src/store/requests.js';
-import { LONG_SIGN } from '../../../src/store/scripts.js';
+import { asLongProgram } from '../../../src/store/scripts.js';
 import { SegmentKvStore } from '../../../src/store/segment-kv-store.js';
 import { KeyNews } from '../../../src/store/watch/key-news.js';
 import { KeyWatch } from '../../../src/store/watch/key-watch.js';
@@ -96,7 +96,7 @@ function drain(): () => KvReply | undefined {
   const request = scripted(DRAIN, { keys: ['state'], scope: {} });
   return ask({
     ...request,
-    script: { program: Uint8Array.of(LONG_SIGN, ...request.script.program), readsOnly: false },
+    script: { program: asLongProgram(request.script.program), readsOnly: false },
   });
 }
 

@@ -174,3 +174,67 @@ describe('what waits behind each other', () => {
     expect(replies).toEqual([':0', ':1', expect.stringContaining('was stopped'), ':2']);
   });
 });
+
+describe('of a list of 100,000 elements', () => {
+  beforeEach(async () => {
+    const elements = Array.from({ length: 100_000 }, (_, i) => (i % 10_000 === 7 ? 'twin' : `element:${i}`));
+    for (let at = 0; at < elements.length; at += 1_000)
+      await client.ask('RPUSH', 'l', ...elements.slice(at, at + 1_000));
+    cache.pauses = 0;
+  });
+
+  test.each([
+    ['LREM l 0 twin', ':10', 'LINDEX l 7', '$9 element:8'],
+    ['LREM l -9 twin', ':9', 'LPOS l twin COUNT 0', '*1 :7'],
+    ['LINSERT l BEFORE element:99999 new', ':100001', 'LINDEX l -2', '$3 new'],
+  ])('%s runs in turns', async (command, reply, question, answer) => {
+    expect(await lines(command)).toEqual([reply]);
+    expect(cache.pauses).toBeGreaterThan(10);
+    expect(await lines(question)).toEqual([answer]);
+  });
+
+  test('what finds its element soon takes one step', async () => {
+    expect(await lines('LREM l 1 twin')).toEqual([':1']);
+    expect(cache.pauses).toBe(0);
+  });
+
+  test.each([
+    [
+      "local all = redis.call('LRANGE', KEYS[1], 0, -1) return {#all, all[100000]}",
+      '*2\r\n:100000\r\n$13\r\nelement:99999\r\n',
+    ],
+    ["local function remove() return redis.pcall('LREM', KEYS[1], 0, 'twin') end return remove()", ':10\r\n'],
+  ])('a script pauses within a command: %s', async (script, reply) => {
+    expect(await client.ask('EVAL', script, '1', 'l')).toBe(reply);
+    expect(cache.pauses).toBeGreaterThan(10);
+  });
+
+  test('a command that fails in a script which runs in turns fails as in any other', async () => {
+    const script =
+      "redis.call('LREM', KEYS[1], 0, 'twin') local e = redis.pcall('SCARD', KEYS[1]) redis.call('ZPOPMIN', KEYS[1])";
+    expect(await client.ask('EVAL', script, '1', 'l')).toMatch(/^-WRONGTYPE .* on @user_script:1/);
+    expect(await lines('LLEN l')).toEqual([':99990']);
+  });
+});
+
+describe.each([0, 3])('commands for 5,000 keys of database %i', (database) => {
+  const keys = Array.from({ length: 5_000 }, (_, i) => `k${i}`);
+  const pairs = keys.flatMap((key) => [key, `${key}!`]);
+  const values = `*5000\r\n${keys.map((key) => `$${key.length + 1}\r\n${key}!\r\n`).join('')}`;
+  beforeEach(() => lines(`SELECT ${database}`));
+
+  test('tell of all of them', async () => {
+    expect(await client.ask('MSET', ...pairs, 'alone')).toMatch(/^-ERR wrong number of arguments for 'mset'/);
+    expect(await client.ask('EXISTS', ...keys)).toBe(':0\r\n');
+    expect(await client.ask('MSET', ...pairs)).toBe('+OK\r\n');
+    expect(await client.ask('MGET', ...keys)).toBe(values);
+    expect(await client.ask('DEL', ...keys, 'none')).toBe(':5000\r\n');
+  });
+
+  test('say that some are written where a later one is refused', async () => {
+    meanwhile = () => {
+      if (asked.length > 2_048) throw new DcacheError('STORE_FULL', 'full');
+    };
+    expect(await client.ask('MSET', ...pairs)).toContain('2952 of 5000 keys may not be written');
+  });
+});

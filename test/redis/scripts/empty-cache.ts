@@ -8,7 +8,15 @@ import { DcacheError } from '../../../src/base/errors.js';
 import { NULL_LOGGER } from '../../../src/base/log.js';
 import type { Bounds } from '../../../src/lua/machine.js';
 import { isWrite, type KeyRequest, type KvReply, type KvRequest } from '../../../src/store/requests.js';
-import { isScripted, LONG_SIGN, type ScriptedTransaction } from '../../../src/store/scripts.js';
+import {
+  asLongProgram,
+  isLongScript,
+  isScripted,
+  type LongScript,
+  type ScriptAnswer,
+  type ScriptedTransaction,
+} from '../../../src/store/scripts.js';
+import type { ReadKey } from '../../../src/store/draft-store.js';
 import { SegmentKvStore } from '../../../src/store/segment-kv-store.js';
 import { NO_CAP } from '../../../src/store/reclaim/memory-cap.js';
 import { KeyNews } from '../../../src/store/watch/key-news.js';
@@ -42,7 +50,7 @@ export function longIncrement(): ScriptedTransaction {
   const text =
     "local old = redis.call('GET', KEYS[1]) or 0 for i = 1, 500000 do end redis.call('SET', KEYS[1], old + 1) return old + 1";
   const request = scripted(text, { keys: ['k'] });
-  return { ...request, script: { program: Uint8Array.of(LONG_SIGN, ...request.script.program), readsOnly: false } };
+  return { ...request, script: { program: asLongProgram(request.script.program), readsOnly: false } };
 }
 
 /** What a script was answered, as text. */
@@ -54,6 +62,8 @@ export class EmptyCache {
   readonly store: SegmentKvStore;
   readonly engine: ScriptRunner;
   nowMs = 1_000_000;
+  /** That scripts have made which run in turns. */
+  pauses = 0;
   /** Whether keys that a script builds lie with those that it declares. */
   isHere: (key: Uint8Array) => boolean = () => true;
 
@@ -78,17 +88,26 @@ export class EmptyCache {
     return isWrite(request) ? this.store.apply(request) : this.store.read(request, this.nowMs);
   }
 
-  private carryOut({ script, requests }: ScriptedTransaction): { readonly told: Uint8Array } {
+  private onDraft(request: ScriptedTransaction): ScriptAnswer & ReturnType<LongScript['effects']> {
     const { store, engine, nowMs } = this;
+    const read: ReadKey = (part) => store.read(part, nowMs);
+    if (!isLongScript(request)) {
+      engine.begin(read, nowMs, (key) => this.isHere(key), true);
+      return { ...engine.run(request.script, request.requests), unchanged: engine.seen, requests: engine.changes() };
+    }
+    const long = engine.beginLong(request, read, nowMs);
+    let answer = long.step();
+    for (; answer === undefined; answer = long.step()) this.pauses++;
+    long.end();
+    return { ...answer, ...long.effects() };
+  }
+
+  private carryOut(request: ScriptedTransaction): { readonly told: Uint8Array } {
+    const { store, nowMs } = this;
+    const { requests } = request;
     store.advanceTime(nowMs);
-    engine.begin(
-      (read) => store.read(read, nowMs),
-      nowMs,
-      (key) => this.isHere(key),
-      true,
-    );
-    const { told, isStopped } = engine.run(script, requests);
-    const effects = { unchanged: engine.seen, requests: engine.changes() };
+    const { told, isStopped, unchanged, requests: changes } = this.onDraft(request);
+    const effects = { unchanged, requests: changes };
     if (!isStopped && effects.unchanged.length > 0) {
       const key = requests[0]?.key ?? new Uint8Array();
       const reply = store.apply({ type: 'transaction', key, ...effects });

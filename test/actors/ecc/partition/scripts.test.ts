@@ -1,7 +1,7 @@
 /** Scripts at the primary of their keys. */
 import { beforeEach, expect, test } from 'vitest';
 import { LIMITS } from '../../../../src/base/limits.js';
-import { LONG_SIGN } from '../../../../src/store/scripts.js';
+import { asLongProgram } from '../../../../src/store/scripts.js';
 import type { KvRequest } from '../../../../src/store/requests.js';
 import { scripted, toldBy } from '../../../redis/scripts/empty-cache.js';
 import { bytes, GET, ServedPartition, set, type Tracked } from './served-partition.js';
@@ -65,7 +65,7 @@ test('that change more than fits into a lease are refused as a whole', async () 
   const text = `redis.call('RPUSH', KEYS[1], string.rep('x', 5000):byte(1, -1)) redis.call('LRANGE', KEYS[1], 0, -1)
     for i = 0, ${LIMITS.maxEccScriptChanges} do redis.call('SET', '{k}' .. i, '') end`;
   const request = scripted(text, { keys: ['{k}'], scope: {} });
-  const program = Uint8Array.of(LONG_SIGN, ...request.script.program);
+  const program = asLongProgram(request.script.program);
   const script = served.execute({ ...request, script: { program, readsOnly: false } });
   await served.scheduler.advance(100);
   expect(told(script)).toBe('INVALID_ARGUMENT');
