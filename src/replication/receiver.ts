@@ -83,6 +83,8 @@ export class Receiver {
   private readonly grant: MemoryGrant;
   /** How far the primary's last Append in this configuration has matched; -1: none has. */
   private matched = -1;
+  /** What the journal had when that Append was last acknowledged as a whole; -1: it has not been. */
+  private toldFlushed = -1;
   /** Memory that it has asked for, and had no answer yet. */
   private askedBytes = 0;
   /** The answer that would make this learner complete, while its disk lacks what it has. */
@@ -195,6 +197,7 @@ export class Receiver {
     const durableIndex = append.durableIndex ?? (log.journal?.isTold === false ? append.commitIndex : 0);
     log.durableIndex = Math.max(log.durableIndex, Math.min(durableIndex, matched));
     this.matched = matched;
+    this.toldFlushed = -1;
     this.askedBytes = Math.max(this.askedBytes, append.askedBytes);
     if (log.vouchedIndex >= matched) this.acknowledge(from, matched);
   }
@@ -204,7 +207,8 @@ export class Receiver {
     const { current, withheld, matched } = this;
     const { primary } = this.configuration;
     if (current === undefined || primary === undefined || this.isBroken) return;
-    if (matched >= 0) this.acknowledge(primary, Math.min(matched, current.log.vouchedIndex));
+    const isNews = matched >= 0 && this.toldFlushed !== current.log.journal?.flushedIndex;
+    if (isNews) this.acknowledge(primary, Math.min(matched, current.log.vouchedIndex));
     if (withheld === undefined || this.parts.journal?.mayComplete === false) return;
     this.withheld = undefined;
     this.parts.port.send(withheld.to, withheld.answer);
@@ -323,6 +327,7 @@ export class Receiver {
   }
 
   private acknowledge(primary: GroupMember, index: number): void {
+    if (index === this.matched) this.toldFlushed = this.current?.log.journal?.flushedIndex ?? -1;
     this.reply(primary, this.configuration, 'matched', index);
   }
 

@@ -1,6 +1,7 @@
 /**
  * Writes the journal of a node (replication/journal-codec.ts): all that its partitions take in a turn goes into one frame, and one flush is under way at a
- * time. With `always` that is begun at the end of the turn, with `everysec` a second after the first record.
+ * time. With `always` that is begun at the end of the turn, with `everysec` a second after the first record. Where many write at once, the next
+ * one waits about as long as the last has taken: those who were answered come back meanwhile, and share it.
  *
  * I31: the journal calls a life whole only while nothing is acknowledged before it is flushed. So acknowledgements begin to wait before that is
  * written, and go on waiting until the opposite is flushed, or the files are gone.
@@ -21,6 +22,10 @@ import type { Scheduler } from '../../runtime/scheduler.js';
 import type { DiskRules, ValueDisk } from './value-disk.js';
 
 export type Flushing = 'always' | 'everysec';
+
+/** With entries of so many partitions in a flush, it is not one client who waits for each. */
+const MANY_LOGS = 3;
+const LONGEST_PAUSE_MS = 4;
 
 export interface JournalParts {
   readonly life: Incarnation;
@@ -46,6 +51,7 @@ interface Flush {
   readonly recorded: number;
   /** What it says of this life, if anything. */
   readonly saysWhole: boolean | undefined;
+  readonly beganAtMs: number;
 }
 
 export class Journal {
@@ -73,6 +79,8 @@ export class Journal {
   private underWay: Flush | undefined;
   private cancelTimer: (() => void) | undefined;
   private isDue = false;
+  /** Between two flushes. */
+  private isPaused = false;
   private state: 'new' | 'open' | 'over' = 'new';
   private isTrimming = false;
 
@@ -228,7 +236,7 @@ export class Journal {
   }
 
   private readonly flushIfDue = (): void => {
-    if (this.isDue) this.flush();
+    if (this.isDue && !this.isPaused) this.flush();
   };
 
   private flush(): void {
@@ -256,7 +264,7 @@ export class Journal {
     }
     const offset = this.files.get(file) ?? 0;
     const frame = finishFrame(writer, file, offset);
-    const flush = { file, offset, frame, logs, recorded: this.recorded, saysWhole };
+    const flush = { file, offset, frame, logs, recorded: this.recorded, saysWhole, beganAtMs: parts.scheduler.nowMs() };
     this.writer = new ByteWriter(Math.min(frame.length + FRAME_HEAD_BYTES, parts.rules.frameBytes));
     this.writer.skip(FRAME_HEAD_BYTES);
     this.files.set(file, offset + frame.length);
@@ -281,7 +289,7 @@ export class Journal {
     );
   }
 
-  private onFlushed({ logs, recorded, saysWhole }: Flush): void {
+  private onFlushed({ logs, recorded, saysWhole, beganAtMs }: Flush): void {
     if (this.state === 'over') return;
     this.underWay = undefined;
     this.hasFailed = false;
@@ -290,9 +298,20 @@ export class Journal {
     if (saysWhole === false && this.flushing === 'everysec' && !this.owesLives) this.maySayWhole = false;
     for (const log of logs) log.endFlush();
     const groups = new Set((this.isWaitedFor ? logs : [...logs, ...this.touched]).map(({ group }) => group));
+    if (this.maySayWhole && logs.length >= MANY_LOGS) this.pause(this.parts.scheduler.nowMs() - beganAtMs);
     if (this.isDue) this.flushBehindGroups();
     else if (this.touched.size > 0) this.planFlush();
     this.parts.onFlushed(groups);
+  }
+
+  /** Timers know nothing below a millisecond: a disk that quick goes on at once. */
+  private pause(ms: number): void {
+    if (ms < 1) return;
+    this.isPaused = true;
+    this.parts.scheduler.after(Math.min(ms, LONGEST_PAUSE_MS), () => {
+      this.isPaused = false;
+      if (this.isDue) this.flushBehindGroups();
+    });
   }
 }
 
