@@ -41,7 +41,10 @@ import type { DataPlane } from './data/data-plane.js';
 import { type Counting, pendingOf, type PendingRequest } from './data/pending-request.js';
 
 /** What carries requests out: the shard store, or what raft mode has in its place. */
-export interface KvPlane extends Pick<DataPlane, 'ask' | 'readAtOnce' | 'holdable' | 'notServing' | 'shortage'> {
+export interface KvPlane extends Pick<
+  DataPlane,
+  'ask' | 'readAtOnce' | 'holdable' | 'whenSettled' | 'notServing' | 'shortage'
+> {
   /** Undefined until the node knows its cluster. */
   readonly currentView: { readonly clusterId: string | undefined; readonly clusterVersion: number } | undefined;
 }
@@ -197,6 +200,12 @@ export class RpcServer {
     const ms = this.counts.onAnswered(request.type, 'OK', startedAtMs);
     if (!forwarded) this.activity.onReply(request, reply, ms, visitor.address);
     return reply;
+  }
+
+  /** As the data plane's, of a key that he may read. */
+  whenSettled(visitor: Visitor, key: Uint8Array, then: () => void): boolean {
+    if (visitor.mustWait || !isFitFor(visitor, { type: 'get', key })) return false;
+    return this.plane.whenSettled?.(key, then) === true;
   }
 
   /** @param timeoutMs 0 for the default. @param forwarded it comes from another node, so it is answered here or not at all. */

@@ -49,6 +49,7 @@ import { LoadMeter } from './ecc/load-meter.js';
 import { LocalGroups } from './ecc/local-groups.js';
 import { MapLog } from './ecc/map-log.js';
 import { type Holdable, nearRules } from './ecc/partition/near-holds.js';
+import type { PartitionService } from './ecc/partition/partition-service.js';
 import type { DataLinkHandler, DataLinks, ShardStoreParts } from './ecc/ports.js';
 import { Ticks } from './ecc/ticks.js';
 import { Troubles } from './ecc/troubles.js';
@@ -170,8 +171,16 @@ export class ShardStore implements DataPlane, DataLinkHandler {
   }
 
   holdable(key: Uint8Array): Holdable | undefined {
+    return this.serviceOf(key)?.holdable(key);
+  }
+
+  whenSettled(key: Uint8Array, then: () => void): boolean {
+    return this.serviceOf(key)?.whenSettled(key, then) === true;
+  }
+
+  private serviceOf(key: Uint8Array): PartitionService | undefined {
     const name = this.router.partitionOf(key);
-    return name && this.groups?.groups.get(name.group)?.services[name.position]?.holdable(key);
+    return name && this.groups?.groups.get(name.group)?.services[name.position];
   }
 
   onEvents(events: readonly ControlEvent[]): void {

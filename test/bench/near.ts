@@ -1,7 +1,7 @@
 /**
  * `npm run bench -- near`: this process reads 100,000 keys of 100 bytes, drawn by Zipf (0.99), with 50 reads under way; for each 99 of them another
  * process writes a key that is drawn alike. With near caches on three nodes of ecc mode, and with ioredis on Redis; they take turns. Then what
- * holders cost writers. Options: --rounds=3 --seconds=2
+ * holders cost writers. Options: --rounds=5 --seconds=5: with less, it is the compiler that is measured at the nodes.
  */
 import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
@@ -16,8 +16,8 @@ import { isInstalled, startDcache, startSystem } from './redis/systems.js';
 
 const { values: flags } = parseArgs({
   options: {
-    rounds: { type: 'string', default: '3' },
-    seconds: { type: 'string', default: '2' },
+    rounds: { type: 'string', default: '5' },
+    seconds: { type: 'string', default: '5' },
     // Of the other process.
     serve: { type: 'string' },
   },

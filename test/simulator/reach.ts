@@ -19,7 +19,12 @@ const IN_ANY_MODE = [
   'ends of keys told',
 ] as const;
 /** Memory caps and near caches are drawn in ecc mode only. */
-const IN_ECC_MODE = ['writes refused for want of memory', 'reads answered near', 'copies recalled'] as const;
+const IN_ECC_MODE = [
+  'writes refused for want of memory',
+  'reads answered near',
+  'copies recalled',
+  'near reads put off',
+] as const;
 
 export type Situation = (typeof IN_ANY_MODE)[number] | (typeof IN_ECC_MODE)[number];
 

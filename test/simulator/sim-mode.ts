@@ -23,7 +23,7 @@ import type { SimThread } from './thread.js';
 /** The data side of one life, on its main thread. */
 export type SimPlane = Pick<
   DataPlane,
-  'ask' | 'readAtOnce' | 'holdable' | 'onEvents' | 'leave' | 'drain' | 'stop' | 'map'
+  'ask' | 'readAtOnce' | 'holdable' | 'whenSettled' | 'onEvents' | 'leave' | 'drain' | 'stop' | 'map'
 >;
 
 export interface PlaneParts {

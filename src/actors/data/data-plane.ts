@@ -19,6 +19,8 @@ export interface DataPlane {
   readAtOnce?(request: GetRequest): GetReply | undefined;
   /** Of a key that has been read at once in this step: how a near cache is promised that it stays so. */
   holdable?(key: Uint8Array): Holdable | undefined;
+  /** Of a key that is changing here: calls `then` in a later step, when that is over or cannot be known any more. False: it is no such key. */
+  whenSettled?(key: Uint8Array, then: () => void): boolean;
   /** What the control side tells, in the order in which it happened. Never throws: a failure is reported and ends the node. */
   onEvents(events: readonly ControlEvent[]): void;
   /**

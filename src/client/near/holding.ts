@@ -4,7 +4,7 @@
  */
 import { isAscii } from 'node:buffer';
 import { assertNever } from '../../base/assert.js';
-import type { Found, HeldKey, Promised, Term, ToHolder, ToNode } from '../../service/near/messages.js';
+import type { Found, HeldKey, Promised, ReadAnswer, Term, ToHolder, ToNode } from '../../service/near/messages.js';
 import { ALL_KEYS, type Recalled } from '../../store/watch/recalls.js';
 import type { Copies, Lease } from './copies.js';
 
@@ -28,6 +28,9 @@ export class Holding {
   /** Questions without an answer, as a list from the oldest on. */
   private first: Asked | undefined;
   private last: Asked | undefined;
+  /** Reads that the node has put off, by their numbers: the oldest first. */
+  private readonly putOff = new Map<number, Asked>();
+  private putOffCount = 0;
   private isRenewing = false;
 
   constructor(copies: Copies, send: (message: ToNode) => void, nowMs: () => number) {
@@ -64,15 +67,21 @@ export class Holding {
       this.drop(message.partition, message.tag);
       return this.send({ type: 'released' });
     }
+    if (message.type === 'late') {
+      const asked = this.putOff.get(message.number);
+      this.putOff.delete(message.number);
+      return asked && this.onAnswer(asked, message.answer);
+    }
     const asked = this.first;
     if (asked === undefined) return; // it is closed
     this.first = asked.next;
+    asked.next = undefined;
     switch (message.type) {
       case 'found':
-        if (message.promised !== undefined) this.keep(asked, message, message.promised);
-        return asked.onFound?.(message);
       case 'declined':
-        return asked.onFound?.(undefined);
+        return this.onAnswer(asked, message);
+      case 'put-off':
+        return void this.putOff.set(this.putOffCount++, asked);
       case 'renewed':
         this.isRenewing = false;
         for (const term of message.terms) this.extend(term, asked);
@@ -83,11 +92,14 @@ export class Holding {
     }
   }
 
-  /** Those who wait for a read go the usual way. */
-  giveUp(): void {
-    for (let asked = this.first; asked !== undefined; asked = asked.next) {
-      asked.onFound?.(undefined);
+  /** Those who have waited for a read since before that go the usual way, and all that wait behind them. */
+  giveUp(beforeMs = Infinity): void {
+    const owed = [...this.putOff.values()].filter(({ atMs }) => atMs < beforeMs);
+    if (this.owesSinceMs < beforeMs) for (let asked = this.first; asked; asked = asked.next) owed.push(asked);
+    for (const asked of owed) {
+      const { onFound } = asked;
       asked.onFound = undefined;
+      onFound?.(undefined);
     }
   }
 
@@ -96,6 +108,7 @@ export class Holding {
     for (const partition of this.leases.keys()) this.drop(partition, ALL_KEYS);
     this.giveUp();
     this.first = undefined;
+    this.putOff.clear();
     this.send({ type: 'goodbye' });
   }
 
@@ -105,6 +118,12 @@ export class Holding {
     else this.last.next = asked;
     this.last = asked;
     this.send(message);
+  }
+
+  private onAnswer(asked: Asked, answer: ReadAnswer): void {
+    if (answer.type === 'declined') return asked.onFound?.(undefined);
+    if (answer.promised !== undefined) this.keep(asked, answer, answer.promised);
+    asked.onFound?.(answer);
   }
 
   private keep(asked: Asked, { value, version }: Found, promised: Promised): void {

@@ -151,7 +151,7 @@ export class NearCache {
     const { hits } = this.counts;
     const atMs = nowMs();
     for (const { link, holding } of this.linked) {
-      if (holding.owesSinceMs < atMs - PATIENCE_MS) holding.giveUp();
+      holding.giveUp(atMs - PATIENCE_MS);
       if (link.isReady && holding.renew(hits - this.toldHits)) this.toldHits = hits;
     }
     this.timer = atMs - this.readAtMs > IDLE_MS ? undefined : setTimeout(() => this.renew(), RENEW_MS);

@@ -102,6 +102,7 @@ export class ClientLinks {
     const session: NearSession = new NearSession({
       read: (key) => service.readAtOnce(visitor, { type: 'get', key }, false),
       holdable: (key) => service.plane.holdable?.(key),
+      whenSettled: (key, then) => service.whenSettled(visitor, key, then),
       send: (message) => end.send(message),
       scheduler: eventLoopScheduler,
       metrics: service.metrics,

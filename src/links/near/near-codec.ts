@@ -1,7 +1,7 @@
 /** The messages of near links as bytes: each begins with its kind, and a 0 ends those of a frame. What is read are views of the payload. */
 import { ByteReader, MalformedBytes } from '../../base/byte-reader.js';
 import type { ByteWriter } from '../../base/byte-writer.js';
-import type { Promised, ToHolder, ToNode } from '../../service/near/messages.js';
+import type { Promised, ReadAnswer, ToHolder, ToNode } from '../../service/near/messages.js';
 import { ALL_KEYS } from '../../store/watch/recalls.js';
 import { LinkFault, PAYLOAD_UNIT_BYTES } from '../data/frame.js';
 
@@ -12,7 +12,7 @@ export interface NearCodec<Message> {
 }
 
 const ASKED = { read: 1, renew: 2, released: 3, goodbye: 4 } as const;
-const TOLD = { value: 1, missing: 2, declined: 3, renewed: 4, recall: 5, recallAll: 6 } as const;
+const TOLD = { value: 1, missing: 2, declined: 3, renewed: 4, recall: 5, recallAll: 6, putOff: 7, late: 8 } as const;
 
 export const TO_NODE: NearCodec<ToNode> = {
   write(writer, message) {
@@ -58,6 +58,10 @@ export const TO_HOLDER: NearCodec<ToHolder> = {
       }
       case 'declined':
         return writer.uint8(TOLD.declined);
+      case 'put-off':
+        return writer.uint8(TOLD.putOff);
+      case 'late':
+        return TO_HOLDER.write(writer.uint8(TOLD.late).varint(message.number), message.answer);
       case 'renewed':
         writer.uint8(TOLD.renewed).varint(message.terms.length);
         return message.terms.forEach(({ partition, forMs }) => writer.varint(partition).varint(forMs));
@@ -71,20 +75,17 @@ export const TO_HOLDER: NearCodec<ToHolder> = {
   },
   read(reader, kind) {
     switch (kind) {
-      case TOLD.value:
-      case TOLD.missing: {
-        const value = kind === TOLD.value ? reader.lengthAndBytes() : null;
-        return { type: 'found', value, version: reader.varint(), promised: promiseIn(reader) };
-      }
-      case TOLD.declined:
-        return { type: 'declined' };
+      case TOLD.putOff:
+        return { type: 'put-off' };
+      case TOLD.late:
+        return { type: 'late', number: reader.varint(), answer: answerIn(reader, reader.uint8()) };
       case TOLD.renewed:
         return { type: 'renewed', terms: listIn(reader, (partition) => ({ partition, forMs: reader.varint() })) };
       case TOLD.recall:
       case TOLD.recallAll:
         return { type: 'recall', partition: reader.varint(), tag: kind === TOLD.recall ? tagIn(reader) : ALL_KEYS };
       default:
-        throw new MalformedBytes(`an answer of kind ${kind}`);
+        return answerIn(reader, kind);
     }
   },
 };
@@ -102,6 +103,13 @@ export function messagesIn<Message>(codec: NearCodec<Message>, payload: Uint8Arr
     if (error instanceof MalformedBytes) throw new LinkFault('malformed', `a frame cannot be read: ${error.message}`);
     throw error;
   }
+}
+
+function answerIn(reader: ByteReader, kind: number): ReadAnswer {
+  if (kind === TOLD.declined) return { type: 'declined' };
+  if (kind !== TOLD.value && kind !== TOLD.missing) throw new MalformedBytes(`an answer of kind ${kind}`);
+  const value = kind === TOLD.value ? reader.lengthAndBytes() : null;
+  return { type: 'found', value, version: reader.varint(), promised: promiseIn(reader) };
 }
 
 function promiseIn(reader: ByteReader): Promised | undefined {

@@ -1,6 +1,6 @@
 /**
  * What a near cache and a node say to each other (docs/replication.md, I30). One link carries both ways in order, and the rule builds on that:
- * each `read` and `renew` is answered before the next, and whoever hears that a promise goes on has heard of all recalls before it.
+ * each `read` and `renew` is answered or put off before the next, and whoever hears that a promise goes on has heard of all recalls before it.
  */
 import type { Recalled } from '../../store/watch/recalls.js';
 
@@ -39,10 +39,16 @@ export interface Found {
   readonly version: number;
 }
 
-export type ToHolder =
+export type ReadAnswer =
   /** Without a promise it is not kept. */
   | ({ readonly type: 'found'; readonly promised: Promised | undefined } & Found)
   /** The read has to go the usual way. */
-  | { readonly type: 'declined' }
+  | { readonly type: 'declined' };
+
+export type ToHolder =
+  | ReadAnswer
+  /** The key is changing: the answer comes `late`. Such reads of a link are numbered from 0. */
+  | { readonly type: 'put-off' }
+  | { readonly type: 'late'; readonly number: number; readonly answer: ReadAnswer }
   | { readonly type: 'renewed'; readonly terms: readonly Term[] }
   | { readonly type: 'recall'; readonly partition: number; readonly tag: Recalled };

@@ -1,18 +1,28 @@
 /**
- * One near cache as a node knows it, for as long as its link stands and what it was promised lasts (docs/replication.md, I30). Only what can be
- * read at once is answered here, so that the answer, its promise and later recalls leave in the order in which they were decided.
+ * One near cache as a node knows it, for as long as its link stands and what it was promised lasts (docs/replication.md, I30). A key is
+ * read at once or not at all, so that the answer, its promise and later recalls leave in the order in which they were decided.
  */
 import type { Holdable, Holder, NearHolds } from '../../actors/ecc/partition/near-holds.js';
 import type { Scheduler } from '../../actors/runtime/scheduler.js';
 import { assertNever } from '../../base/assert.js';
 import type { Counter, Metrics } from '../../base/metrics.js';
 import { ALL_KEYS, Recall, type Recalled } from '../../store/watch/recalls.js';
-import { type Found, type HeldKey, PROMISE_MS, type Promised, type ToHolder, type ToNode } from './messages.js';
+import {
+  type Found,
+  type HeldKey,
+  PROMISE_MS,
+  type Promised,
+  type ReadAnswer,
+  type ToHolder,
+  type ToNode,
+} from './messages.js';
 
 export interface NearSessionParts {
   /** Undefined: not at once, or not for him. */
   readonly read: (key: Uint8Array) => Found | undefined;
   readonly holdable: (key: Uint8Array) => Holdable | undefined;
+  /** As the data plane's. */
+  readonly whenSettled: (key: Uint8Array, then: () => void) => boolean;
   readonly send: (message: ToHolder) => void;
   readonly scheduler: Scheduler;
   readonly metrics: Metrics;
@@ -22,10 +32,15 @@ export interface NearSessionParts {
 const FIRST_BAN_MS = 10_000;
 const LONGEST_BAN_MS = 320_000;
 
+/** Reads of one holder that wait for a change of their key. */
+const MOST_PUT_OFF = 1_024;
+
 interface Sent {
   readonly atMs: number;
-  /** Ends the wait for it; undefined: there was none. */
-  readonly finish: (() => void) | undefined;
+  /** Undefined: nobody has had to wait for it. */
+  readonly recall: Recall | undefined;
+  /** Then the wait is over without an answer. */
+  readonly untilMs: number;
 }
 
 export class NearSession implements Holder {
@@ -36,6 +51,12 @@ export class NearSession implements Holder {
   /** Recalls without an answer, by their numbers from `answered` on. */
   private readonly sent = new Map<number, Sent>();
   private answered = 0;
+  /** How many reads have been put off, and how many of them still wait. */
+  private readonly putOff = { count: 0, waiting: 0 };
+  /** He hears nothing any more. */
+  private isGone = false;
+  /** One for all waits: nearly all are over long before it. */
+  private timer: { readonly atMs: number; readonly cancel: () => void } | undefined;
   private ban = { untilMs: -Infinity, forMs: 0 };
 
   constructor(parts: NearSessionParts) {
@@ -58,6 +79,7 @@ export class NearSession implements Holder {
       case 'released':
         return this.onReleased();
       case 'goodbye':
+        this.isGone = true;
         return this.forgetAll();
       default:
         assertNever(message, 'message of a near cache');
@@ -66,6 +88,7 @@ export class NearSession implements Holder {
 
   /** He may not have noticed. Twice a promise is more than any drift makes of it. */
   onClosed(): void {
+    this.isGone = true;
     this.parts.scheduler.after(2 * PROMISE_MS, () => this.forgetAll());
   }
 
@@ -74,33 +97,59 @@ export class NearSession implements Holder {
     const atMs = scheduler.nowMs();
     const recall = untilMs > atMs ? new Recall() : undefined;
     send({ type: 'recall', partition, tag });
-    this.sent.set(this.answered + this.sent.size, { atMs, finish: recall && this.waitFor(recall, atMs, untilMs) });
+    this.sent.set(this.answered + this.sent.size, { atMs, recall, untilMs });
+    if (recall !== undefined) this.lookAt(untilMs, atMs);
     return recall;
   }
 
-  private waitFor(recall: Recall, atMs: number, untilMs: number): () => void {
-    const { scheduler } = this.parts;
-    // A timer may come a little early.
-    const look = (): void => {
-      if (scheduler.nowMs() >= untilMs) finish();
-      else cancel = scheduler.after(1, look);
-    };
-    let cancel = scheduler.after(Math.ceil(untilMs - atMs), look);
-    const finish = (): void => {
-      if (recall.isOver) return;
-      cancel();
-      this.counters.recalls.add();
-      this.counters.seconds.add((scheduler.nowMs() - atMs) / 1000);
-      recall.end();
-    };
-    return finish;
+  private lookAt(atMs: number, nowMs: number): void {
+    if (atMs >= (this.timer?.atMs ?? Infinity)) return;
+    this.timer?.cancel();
+    this.timer = { atMs, cancel: this.parts.scheduler.after(Math.ceil(atMs - nowMs), () => this.endOverdue()) };
+  }
+
+  /** A timer may come a little early. */
+  private endOverdue(): void {
+    const nowMs = this.parts.scheduler.nowMs();
+    let nextMs = Infinity;
+    this.timer = undefined;
+    for (const sent of this.sent.values()) {
+      if (sent.untilMs <= nowMs) this.finish(sent, nowMs);
+      else if (sent.recall !== undefined) nextMs = Math.min(nextMs, sent.untilMs);
+    }
+    this.lookAt(nextMs, nowMs);
+  }
+
+  private finish({ atMs, recall }: Sent, nowMs: number): void {
+    if (recall === undefined || recall.isOver) return;
+    this.counters.recalls.add();
+    this.counters.seconds.add((nowMs - atMs) / 1000);
+    recall.end();
   }
 
   private onRead(key: Uint8Array): void {
-    const { read, send } = this.parts;
-    const found = read(key);
-    if (found === undefined) return send({ type: 'declined' });
-    send({ type: 'found', value: found.value, version: found.version, promised: this.promise(key) });
+    const answer = this.answerTo(key);
+    this.parts.send(answer.type === 'declined' && this.maybePutOff(key) ? { type: 'put-off' } : answer);
+  }
+
+  /** Who has just let go of a hot key asks for it again before its change is committed. */
+  private maybePutOff(borrowed: Uint8Array): boolean {
+    const { putOff, parts } = this;
+    const [key, number] = [new Uint8Array(borrowed), putOff.count];
+    const answer = (): void => {
+      putOff.waiting--;
+      if (!this.isGone) parts.send({ type: 'late', number, answer: this.answerTo(key) });
+    };
+    if (putOff.waiting >= MOST_PUT_OFF || !parts.whenSettled(key, answer)) return false;
+    putOff.count++;
+    putOff.waiting++;
+    return true;
+  }
+
+  private answerTo(key: Uint8Array): ReadAnswer {
+    const found = this.parts.read(key);
+    if (found === undefined) return { type: 'declined' };
+    return { type: 'found', value: found.value, version: found.version, promised: this.promise(key) };
   }
 
   private promise(key: Uint8Array): Promised | undefined {
@@ -124,13 +173,13 @@ export class NearSession implements Holder {
     const oldest = this.sent.get(this.answered);
     if (oldest === undefined) return;
     const nowMs = this.parts.scheduler.nowMs();
-    if (oldest.finish !== undefined && nowMs - oldest.atMs > PROMISE_MS && nowMs > this.ban.untilMs) {
+    if (oldest.recall !== undefined && nowMs - oldest.atMs > PROMISE_MS && nowMs > this.ban.untilMs) {
       const isAgain = nowMs < this.ban.untilMs + LONGEST_BAN_MS;
       const forMs = isAgain ? Math.min(LONGEST_BAN_MS, 2 * this.ban.forMs) : FIRST_BAN_MS;
       this.ban = { untilMs: nowMs + forMs, forMs };
     }
     this.sent.delete(this.answered++);
-    oldest.finish?.();
+    this.finish(oldest, nowMs);
   }
 
   /** Not while he owes an answer for long: else whoever renews and never answers would hold up writer after writer. */
@@ -142,7 +191,9 @@ export class NearSession implements Holder {
   private forgetAll(): void {
     for (const holds of this.partitions.values()) holds.forget(this, ALL_KEYS);
     this.partitions.clear();
-    for (const { finish } of this.sent.values()) finish?.();
+    for (const sent of this.sent.values()) this.finish(sent, this.parts.scheduler.nowMs());
+    this.timer?.cancel();
+    this.timer = undefined;
     this.sent.clear();
   }
 }

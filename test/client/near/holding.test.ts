@@ -1,8 +1,9 @@
 /** A near cache and the table of a primary, message by message on virtual time (docs/replication.md, I30). */
-import { beforeEach, expect, test } from 'vitest';
+import { beforeEach, describe, expect, test } from 'vitest';
 import { NearHolds, type NearRules } from '../../../src/actors/ecc/partition/near-holds.js';
 import { messagesIn, type NearCodec, TO_HOLDER, TO_NODE } from '../../../src/links/near/near-codec.js';
 import { ByteWriter } from '../../../src/base/byte-writer.js';
+import { toLatin1 } from '../../../src/base/bytes.js';
 import { NULL_METRICS } from '../../../src/base/metrics.js';
 import { Copies } from '../../../src/client/near/copies.js';
 import { Holding } from '../../../src/client/near/holding.js';
@@ -23,6 +24,8 @@ let asked: ToNode[];
 let told: ToHolder[];
 let leaseMs: number;
 let ttlMs: number;
+/** Keys with changes that are not committed, and who waits for each. */
+let changing: Map<string, (() => void)[]>;
 
 const tagOf = (key: Uint8Array): number => -(key[0] ?? 0);
 
@@ -35,6 +38,7 @@ function overTheWire<Message>(codec: NearCodec<Message>, message: Message): read
 beforeEach(() => {
   scheduler = new VirtualScheduler();
   [asked, told, leaseMs, ttlMs] = [[], [], 1_000, 0];
+  changing = new Map();
   rules = { drift: 1.1, pairsLeft: 10 };
   holds = new NearHolds({
     partition: 7,
@@ -46,7 +50,8 @@ beforeEach(() => {
   });
   session = new NearSession({
     ...{ scheduler, metrics: NULL_METRICS },
-    read: (key) => ({ value: key, version: 1 }),
+    read: (key) => (changing.has(toLatin1(key)) ? undefined : { value: key, version: 1 }),
+    whenSettled: (key, then) => changing.get(toLatin1(key))?.push(then) !== undefined,
     holdable: (key) => ({ holds, tag: tagOf(key), ttlMs }),
     send: (message) => told.push(...overTheWire(TO_HOLDER, message)),
   });
@@ -164,4 +169,47 @@ test('held keys count as read; a full table promises nothing, and takes back wha
   holds.upkeep((tag) => touched.push(tag));
   read('b');
   expect([isNear('a'), isNear('b'), touched]).toEqual([false, true, [tagOf(Buffer.from('a'))]]);
+});
+
+describe('a read of a key that is changing', () => {
+  let answers: (number | undefined)[];
+
+  function settle(name: string): void {
+    const waiting = changing.get(name) ?? [];
+    changing.delete(name);
+    for (const then of waiting) then();
+    talk();
+  }
+
+  beforeEach(() => {
+    answers = [];
+    for (const name of ['a', 'b']) {
+      changing.set(name, []);
+      holding.read(name, Buffer.from(name), (found) => answers.push(found?.value?.[0]));
+    }
+    talk();
+  });
+
+  test('is answered and kept when that is over, and holds up no other', () => {
+    read('c');
+    expect([answers, isNear('c')]).toEqual([[], true]);
+    settle('b');
+    expect([answers, isNear('a'), isNear('b')]).toEqual([[98], false, true]);
+    change('b');
+    expect(mayAnswer('b')).toBe(false);
+  });
+
+  test('is given up in time, and its promise counts from when it was asked for', async () => {
+    await scheduler.advance(301);
+    holding.giveUp(scheduler.nowMs() - 200);
+    settle('a');
+    expect([answers, isNear('a')]).toEqual([[undefined, undefined], false]);
+  });
+
+  test('is promised nothing when its holder has left', () => {
+    holding.close();
+    talk();
+    settle('a');
+    expect(holds.isEmpty).toBe(true);
+  });
 });

@@ -288,6 +288,8 @@ export const FRAME_TARGETS: readonly Target[] = [
   nearTarget('what a near cache is told', TO_HOLDER, [
     { type: 'found', value: Uint8Array.of(1), version: 9, promised: { partition: 3, tag: -7, forMs: 300, ttlMs: 5 } },
     { type: 'found', value: null, version: 0, promised: undefined },
+    { type: 'put-off' },
+    { type: 'late', number: 2, answer: { type: 'found', value: null, version: 0, promised: undefined } },
     { type: 'renewed', terms: [{ partition: 3, forMs: 300 }] },
     { type: 'recall', partition: 3, tag: 7 },
     { type: 'recall', partition: 3, tag: 'all' },

@@ -211,6 +211,10 @@ export class EccSimPlane implements SimPlane {
     return this.side.readAtOnce(request);
   }
 
+  whenSettled(key: Uint8Array, then: () => void): boolean {
+    return this.side.whenSettled(key, then);
+  }
+
   holdable(key: Uint8Array): Holdable | undefined {
     return this.side.holdable(key);
   }

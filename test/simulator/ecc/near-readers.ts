@@ -132,7 +132,9 @@ export class NearReader {
     const session: NearSession = new NearSession({
       read: (key) => plane.readAtOnce?.({ type: 'get', key }),
       holdable: (key) => plane.holdable?.(key),
+      whenSettled: (key, then) => plane.whenSettled?.(key, then) === true,
       send: (message) => {
+        if (message.type === 'late') world.reach.count('near reads put off');
         if (message.type === 'recall') world.reach.count('copies recalled');
         back(() => holding.onMessage(message));
       },

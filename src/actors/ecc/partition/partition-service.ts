@@ -18,7 +18,7 @@ import { expiryOf, storedExpiry } from '../../../store/commands/write-options.js
 import { releaseReply, type GetReply, type GetRequest, type KeyWrite, type KvReply } from '../../../store/requests.js';
 import { KeyNews } from '../../../store/watch/key-news.js';
 import { KeyWatch } from '../../../store/watch/key-watch.js';
-import { areOver, NO_RECALLS } from '../../../store/watch/recalls.js';
+import { areOver, NO_RECALLS, type Recall } from '../../../store/watch/recalls.js';
 import { SMALL_SET_BYTES } from '../../../store/write-cost.js';
 import type { PendingRequest } from '../../data/pending-request.js';
 import { PIECE_SIZES } from '../../data/piece-sizes.js';
@@ -35,6 +35,13 @@ interface Waiting {
   readonly resume: () => void;
 }
 
+/** A read of a near cache, until its key can be read at once. */
+interface PutOff {
+  readonly index: number;
+  readonly recalls: readonly Recall[];
+  readonly then: () => void;
+}
+
 export class PartitionService implements Serving {
   readonly primary: LedPartition;
   readonly news: KeyNews;
@@ -49,6 +56,7 @@ export class PartitionService implements Serving {
   /** Those that are decided and wait for a commit: by the index that they rest on, equal ones in the order in which they came. */
   private decided: PendingRequest[] = [];
   private waiting: Waiting[] = [];
+  private readonly nearReads: PutOff[] = [];
 
   constructor(parts: PartitionServiceParts) {
     this.parts = parts;
@@ -99,7 +107,7 @@ export class PartitionService implements Serving {
   }
 
   /**
-   * A set of a small value without conditions, that nobody listens to and nothing holds up: one look-up, one check of memory, one record. False: it is no
+   * A set of a small value without conditions, that none but near caches listen to and nothing holds up: one look-up, one check of memory, one record. False: it is no
    * such set, and nothing has happened. Log and segments get the bytes that the general way would write.
    */
   private writeAtOnce(pending: PendingRequest, request: SetRequest): boolean {
@@ -108,8 +116,9 @@ export class PartitionService implements Serving {
     const hasOwnEnd = lifetime.type === 'forever' || lifetime.type === 'ttl';
     const isSmall = value.length <= (parts.pieceSizes ?? PIECE_SIZES).largeValueBytes;
     if (request.condition.type !== 'always' || request.returnOld || !hasOwnEnd || !isSmall) return false;
-    if (pending.settled || this.hasEnded || this.isDraining || this.news.isWanted || parts.isHindered()) return false;
-    if (!primary.serving) return false;
+    if (pending.settled || this.hasEnded || this.isDraining || parts.isHindered()) return false;
+    const { isWanted } = this.news;
+    if (!primary.serving || (isWanted && !this.news.watch.isEmpty)) return false;
     const { store, memory } = primary;
     if (primary.isFull || !memory.hasRoomFor(SMALL_SET_BYTES + key.length + value.length)) return false;
     const nowMs = parts.wallMs();
@@ -117,6 +126,7 @@ export class PartitionService implements Serving {
     const { value: stored, isPacked = false } = parts.pack(request) as SetRequest;
     parts.decisions.misses.forget(key);
     store.cap.knowsCollections ||= parts.knowsCollections();
+    if (isWanted) store.values.news = this.news;
     const { result: version, index } = primary.change(() => {
       const timeMs = store.advanceClock(nowMs);
       const expiresAtMs = lifetime.type === 'ttl' ? storedExpiry(expiryOf(lifetime, undefined, timeMs)) : 0;
@@ -126,6 +136,7 @@ export class PartitionService implements Serving {
     });
     parts.onChanged();
     pending.exposed = true;
+    if (isWanted) pending.recalls = parts.holds?.recallsFor(request) ?? NO_RECALLS;
     this.answerFrom(pending, { type: 'set', applied: true, version, old: null }, index, true);
     pending.onPlaced();
     return true;
@@ -140,6 +151,7 @@ export class PartitionService implements Serving {
     let count = 0;
     while ((decided[count]?.restsOn ?? Infinity) <= commitIndex) count++;
     if (count > 0) for (const pending of decided.splice(0, count)) this.answer(pending);
+    if (this.nearReads.length > 0) this.answerNearReads(commitIndex);
     const { waiting } = this;
     if (waiting.length === 0) return;
     this.waiting = [];
@@ -269,6 +281,24 @@ export class PartitionService implements Serving {
     return holds && { holds, tag: store.partition.keyTag(key), ttlMs };
   }
 
+  /** See DataPlane. */
+  whenSettled(key: Uint8Array, then: () => void): boolean {
+    const { primary, holds, confirmation } = this.parts;
+    if (!this.mayPromise || confirmation !== undefined) return false;
+    const index = primary.uncommittedIndexOf(primary.store.partition.keyTag(key));
+    const recalls = holds?.recallsOf([{ key }]) ?? NO_RECALLS;
+    if (index === 0 && areOver(recalls)) return false;
+    this.nearReads.push({ index, recalls, then });
+    return true;
+  }
+
+  private answerNearReads(commitIndex: number): void {
+    for (const read of this.nearReads.splice(0)) {
+      if (read.index <= commitIndex && areOver(read.recalls)) read.then();
+      else this.nearReads.push(read);
+    }
+  }
+
   // ------------------------------------------------------------------ the end of the office
 
   /** Begins no change any more, until `resume`. */
@@ -306,6 +336,7 @@ export class PartitionService implements Serving {
     this.hasEnded = true;
     this.parts.holds?.recallAll();
     this.general.end();
+    for (const { then } of this.nearReads.splice(0)) then();
     const waiting = this.waiting.splice(0).map(({ pending }) => pending);
     const decided = this.decided.splice(0);
     for (const { decided: reply } of decided) if (reply !== undefined) releaseReply(reply);

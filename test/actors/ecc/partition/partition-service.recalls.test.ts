@@ -69,3 +69,20 @@ test('an event of a write that is not committed is not told when the primaryship
   served.service.end();
   expect(told).toEqual([]);
 });
+
+test('a near cache that asks meanwhile is told when commit and recall are over, or the primaryship is', async () => {
+  const told: string[] = [];
+  const ask = (name: string): boolean => served.service.whenSettled(bytes('k'), () => told.push(name));
+  expect(ask('nothing changes')).toBe(false);
+  served.execute(set('new'));
+  expect(ask('first')).toBe(true);
+  served.commit();
+  expect(told).toEqual([]);
+  recall.end();
+  await served.scheduler.settle();
+  served.execute(set('newer'));
+  ask('second');
+  expect(told).toEqual(['first']);
+  served.service.end();
+  expect(told).toEqual(['first', 'second']);
+});
