@@ -237,6 +237,9 @@ const COURSES: readonly CourseRow[] = [
   },
 ];
 
+/** With `~` only whole ones go. */
+const TRIMMED_A_STEP = Math.ceil(A_STEP / TRIMMED_TOGETHER) * TRIMMED_TOGETHER;
+
 export const STREAM_COMMANDS: readonly Command[] = [
   ...ROWS.map((row) => toCommand('stream', row)),
   ...COURSES.map((row) => courseCommand('stream', row)),
@@ -249,8 +252,8 @@ export const STREAM_COMMANDS: readonly Command[] = [
       course: trim,
     },
     {
-      step: `local count = redis.call('XTRIM', KEYS[1], ARGV[1], '~', ARGV[#ARGV], 'LIMIT', ${A_STEP})
-        return count < ${A_STEP} and count + redis.call('XTRIM', KEYS[1], unpack(ARGV)) or count`,
+      step: `local count = redis.call('XTRIM', KEYS[1], ARGV[1], '~', ARGV[#ARGV], 'LIMIT', ${TRIMMED_A_STEP})
+        return count < ${TRIMMED_A_STEP} and count + redis.call('XTRIM', KEYS[1], unpack(ARGV)) or count`,
       // Without a LIMIT of its own.
       isRepeatable: (args) => args.length <= 4,
     },

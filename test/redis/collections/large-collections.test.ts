@@ -101,6 +101,7 @@ test.each([
       if (asked.length === 1) throw new DcacheError('VALUE_TOO_LARGE', 'too many buckets');
     };
     expect(await lines(removal, read)).toEqual([told, expect.stringContaining(found)]);
+    expect(asked.length).toBeGreaterThan(6);
   },
 );
 
