@@ -5,6 +5,7 @@
  */
 import { reasonOf } from '../base/errors.js';
 import { experimental, Metadata, status } from '@grpc/grpc-js';
+import { setMaxListeners } from 'node:events';
 import { isIP } from 'node:net';
 import { parseAddress } from '../base/address.js';
 import { hostNames } from '../links/host-names.js';
@@ -34,6 +35,8 @@ class AddressResolver implements experimental.Resolver {
   updateResolution(): void {
     if (this.sockets !== undefined) return;
     const sockets = (this.sockets = new AbortController());
+    // Each attempt listens to it: after ten, Node would warn the program of a leak.
+    setMaxListeners(0, sockets.signal);
     void this.answer(sockets);
   }
 
