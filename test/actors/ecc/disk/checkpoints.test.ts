@@ -1,5 +1,5 @@
 /** Five nodes with journals, on virtual time. Group 0 has data on n1, n2, n3 and parity on n4, n5. */
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import { DcacheError } from '../../../../src/base/errors.js';
 import type { ClusterMap } from '../../../../src/cluster/cluster-map.js';
 import { NEWEST_CLUSTER_VERSION } from '../../../../src/cluster/cluster-version.js';
@@ -75,6 +75,21 @@ describe('with always', () => {
     expect(side.checkpoints?.journalBytes).toBeLessThan(2 * side.storeStats.bytes);
     await cutPower(cluster, 'resume');
     for (const key of KEYS.slice(0, 40)) expect(await valueOf(cluster, key)).toBe('l'.repeat(3_000));
+  });
+
+  test('the journal keeps its files until the image that takes their place has its name', async () => {
+    const cluster = await clusterWith('always');
+    Object.assign(cluster.diskRules, { fileBytes: 200_000, leastJournalBytes: 400_000 });
+    await fill(cluster, 'a');
+    await cluster.scheduler.advance(2_000);
+    const naming = cluster.nodes.map(({ disk }) =>
+      vi.spyOn(disk, 'nameImage').mockReturnValue(new Promise(() => undefined)),
+    );
+    for (const letter of 'bcdefghijkl') await fill(cluster, letter);
+    await cluster.scheduler.advance(2_000);
+    expect(naming[0]).toHaveBeenCalled();
+    await cutPower(cluster, 'resume');
+    expect(await valueOf(cluster)).toBe('l'.repeat(3_000));
   });
 
   test('a process that goes through old maps gives nothing up for lives that the journal has forgotten', async () => {
