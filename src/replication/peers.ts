@@ -11,6 +11,8 @@ import type { TransferStream } from './transfer-stream.js';
 
 /** A peer is told a new commit index after this, when there is nothing else to send. */
 const TELL_COMMIT_MS = 10;
+/** Where a commit waits for disks, that time is mostly over by then, and the next entry not far. */
+const TELL_FLUSHED_COMMIT_MS = 50;
 /** An Append without an answer is followed by another, which shows what was lost. */
 const PROBE_MS = 200;
 
@@ -33,10 +35,11 @@ export class AppendSender {
     this.port = port;
   }
 
-  sendTo(peer: PeerProgress, epoch: number, nowMs: number): void {
+  /** @param isHurried memory comes free when the peer has applied what is committed */
+  sendTo(peer: PeerProgress, epoch: number, nowMs: number, isHurried = true): void {
     if (nowMs < peer.pausedUntilMs) return;
     if (peer.joinIndex > 0) this.sendToLearner(peer, epoch, nowMs);
-    else this.sendLog(peer, epoch, this.state.appliedIndex, nowMs);
+    else this.sendLog(peer, epoch, this.state.appliedIndex, nowMs, isHurried);
   }
 
   private sendToLearner(peer: PeerProgress, epoch: number, nowMs: number): void {
@@ -62,7 +65,7 @@ export class AppendSender {
     for (const message of frames) this.port.send(peer.member.nodeId, message);
   }
 
-  private sendLog(peer: PeerProgress, epoch: number, commitIndex: number, nowMs: number): void {
+  private sendLog(peer: PeerProgress, epoch: number, commitIndex: number, nowMs: number, isHurried = true): void {
     const { log } = this.state;
     while (
       peer.isFollowing &&
@@ -72,7 +75,8 @@ export class AppendSender {
       const entries = log.slice(peer.next, log.lastIndex, LIMITS.maxPartitionAppendBytes);
       this.send(peer, epoch, peer.next - 1, entries, commitIndex, nowMs);
     }
-    const isTold = this.knowsAll(peer, commitIndex) || nowMs - peer.lastSentMs < TELL_COMMIT_MS;
+    const waitMs = !isHurried && log.journal?.isWaitedFor === true ? TELL_FLUSHED_COMMIT_MS : TELL_COMMIT_MS;
+    const isTold = this.knowsAll(peer, commitIndex) || nowMs - peer.lastSentMs < waitMs;
     if (peer.owesAppend || !isTold || this.isProbeDue(peer, nowMs)) {
       this.send(peer, epoch, peer.next - 1, [], commitIndex, nowMs);
     }

@@ -347,7 +347,8 @@ export class Primary {
     const { newest, learners, sender } = this;
     const { memory, state } = this.parts;
     if (newest !== undefined && newest.recorder.openBytes > 0) this.closeEntry();
-    for (const peer of this.backups) sender.sendTo(peer, this.epoch, nowMs);
+    const isHurried = state.log.journal === undefined || !this.releases.isEmpty;
+    for (const peer of this.backups) sender.sendTo(peer, this.epoch, nowMs, isHurried);
     if (learners.isEmpty) return state.log.dropThrough(this.commitIndex);
     if (newest !== undefined) learners.cut(newest.header(), !memory.isShort, nowMs);
     for (const peer of learners.open()) sender.sendTo(peer, this.epoch, nowMs);

@@ -1,7 +1,7 @@
 /**
  * Writes the journal of a node (replication/journal-codec.ts): all that its partitions take in a turn goes into one frame, and one flush is under way at a
- * time. With `always` that is begun at the end of the turn, with `everysec` a second after the first record. Where many write at once, the next
- * one waits about as long as the last has taken: those who were answered come back meanwhile, and share it.
+ * time. With `always` that is begun at the end of the turn, with `everysec` a second after the first record. Where many write at once and the machine
+ * is behind, the next one waits a little: fewer and larger flushes leave more of the processors to requests.
  *
  * I31: the journal calls a life whole only while nothing is acknowledged before it is flushed. So acknowledgements begin to wait before that is
  * written, and go on waiting until the opposite is flushed, or the files are gone.
@@ -25,7 +25,12 @@ export type Flushing = 'always' | 'everysec';
 
 /** With entries of so many partitions in a flush, it is not one client who waits for each. */
 const MANY_LOGS = 3;
-const LONGEST_PAUSE_MS = 4;
+/** Beyond what the disk itself takes. */
+const LATE_MS = 0.2;
+/** The least that timers know; longer ones brought no more. */
+const PAUSE_MS = 1;
+/** With each flush, so that a disk which has become slower is not taken for a busy machine. */
+const QUICKEST_AGES_BY = 1.01;
 
 export interface JournalParts {
   readonly life: Incarnation;
@@ -81,6 +86,8 @@ export class Journal {
   private isDue = false;
   /** Between two flushes. */
   private isPaused = false;
+  /** Of the flushes lately: what the disk itself takes. */
+  private quickestMs = Infinity;
   private state: 'new' | 'open' | 'over' = 'new';
   private isTrimming = false;
 
@@ -298,17 +305,17 @@ export class Journal {
     if (saysWhole === false && this.flushing === 'everysec' && !this.owesLives) this.maySayWhole = false;
     for (const log of logs) log.endFlush();
     const groups = new Set((this.isWaitedFor ? logs : [...logs, ...this.touched]).map(({ group }) => group));
-    if (this.maySayWhole && logs.length >= MANY_LOGS) this.pause(this.parts.scheduler.nowMs() - beganAtMs);
+    const tookMs = this.parts.scheduler.nowMs() - beganAtMs;
+    this.quickestMs = Math.min(tookMs, this.quickestMs * QUICKEST_AGES_BY);
+    if (this.maySayWhole && logs.length >= MANY_LOGS && tookMs > this.quickestMs + LATE_MS) this.pause();
     if (this.isDue) this.flushBehindGroups();
     else if (this.touched.size > 0) this.planFlush();
     this.parts.onFlushed(groups);
   }
 
-  /** Timers know nothing below a millisecond: a disk that quick goes on at once. */
-  private pause(ms: number): void {
-    if (ms < 1) return;
+  private pause(): void {
     this.isPaused = true;
-    this.parts.scheduler.after(Math.min(ms, LONGEST_PAUSE_MS), () => {
+    this.parts.scheduler.after(PAUSE_MS, () => {
       this.isPaused = false;
       if (this.isDue) this.flushBehindGroups();
     });

@@ -7,8 +7,9 @@ import { PartitionLog } from '../../../../src/replication/partition-log.js';
 import { MemoryDisk, ValueFiles } from '../../../support/memory-disk.js';
 import { VirtualScheduler } from '../../../support/virtual-scheduler.js';
 
-/** So many partitions take an entry, and one of them another as soon as that is flushed: how long that one takes. */
-async function secondFlushMs(partitions: number, flushMs: number): Promise<number> {
+/** So many partitions take an entry, and one of them another as soon as that is flushed: how long its flush waits. The disk itself takes 3 ms. */
+async function pauseMs(partitions: number, lateMs: number): Promise<number> {
+  let flushMs = 3;
   const scheduler = new VirtualScheduler();
   const disk = new MemoryDisk(new ValueFiles(), (task) => scheduler.after(flushMs, task));
   const logs = Array.from({ length: partitions }, () => new PartitionLog(0, 0));
@@ -27,16 +28,17 @@ async function secondFlushMs(partitions: number, flushMs: number): Promise<numbe
   logs.forEach((log, group) => journal.attach(group, 0, log));
   journal.open();
   await scheduler.advance(100);
+  flushMs += lateMs;
   logs.forEach(write);
   await scheduler.advance(100);
   const [first = NaN, second = NaN] = flushedAtMs;
-  return second - first;
+  return second - first - flushMs;
 }
 
-test('who writes alone waits for the disk and nothing else', async () => {
-  expect(await secondFlushMs(1, 3)).toBe(3);
+test('a flush follows the last at once for one who writes alone, and on a machine that keeps up', async () => {
+  expect([await pauseMs(1, 2), await pauseMs(5, 0)]).toEqual([0, 0]);
 });
 
-test('where many write, a flush waits for more as long as the last has taken, and a few milliseconds at most', async () => {
-  expect([await secondFlushMs(5, 3), await secondFlushMs(5, 20)]).toEqual([6, 24]);
+test('where many write and the machine is behind, it waits a millisecond for more', async () => {
+  expect([await pauseMs(5, 1), await pauseMs(5, 20)]).toEqual([1, 1]);
 });
