@@ -36,10 +36,10 @@ of all requests is judged by the checker of linearizability.
   --judge FILE        judges a history that was saved, and does nothing else
   --help
 
-npm run nemesis -- --programs [--only bullmq,celery] [--jobs N] [--sentinel] [--output FOLDER]
+npm run nemesis -- --programs [--only bullmq,celery,rq] [--jobs N] [--sentinel] [--output FOLDER]
 
 Has each job queue that is installed add and work N jobs (50000) on three nodes of raft mode, while the leader is killed every 20 s, and once
-all nodes are. Each acknowledged job has to be worked, and no worker may stop. BullMQ is found by NODE_PATH, Celery by python3 or PYTHON.
+all nodes are. Each acknowledged job has to be worked, and no worker may stop. BullMQ is found by NODE_PATH, Celery and RQ 2 by python3 or PYTHON.
 With --sentinel the same is done to redis-server with a replica and Sentinel.
 
 Exit codes:
@@ -65,7 +65,7 @@ export interface RunArguments {
   readonly trace: boolean;
 }
 
-const PROGRAMS = ['bullmq', 'celery'] as const;
+const PROGRAMS = ['bullmq', 'celery', 'rq'] as const;
 
 export interface SoakArguments {
   readonly programs: readonly (typeof PROGRAMS)[number][];

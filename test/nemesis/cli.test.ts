@@ -47,7 +47,7 @@ test.each([
   [['--all-at-once'], /is for raft mode/],
   [['--mode', 'raft', '--nodes', '2'], /tolerates no failure/],
   [['--nodes', '4', '--k', '2', '--m', '2'], /k must be a majority/],
-  [['--programs', '--only', 'kill'], /--only takes bullmq, celery/],
+  [['--programs', '--only', 'kill'], /--only takes bullmq, celery, rq/],
   [['--programs', '--jobs', '0'], /--jobs is a whole number/],
   [['--hours', '1'], /--hours/],
 ])('%j is refused with the reason', (args, reason) => {

@@ -20,10 +20,11 @@ const HERE = join('test', 'nemesis', 'programs');
 const COMMANDS = {
   bullmq: [process.execPath, join(HERE, 'bullmq.cjs')],
   celery: [process.env['PYTHON'] ?? 'python3', join(HERE, 'celery_jobs.py')],
+  rq: [process.env['PYTHON'] ?? 'python3', join(HERE, 'rq_jobs.py')],
 } as const;
 
 /** Of dcache, as docs/queues.md has them. */
-const FLAGS = { bullmq: [], celery: ['--redis-hang-up'] } as const;
+const FLAGS = { bullmq: [], celery: ['--redis-hang-up'], rq: ['--redis-hang-up'] } as const;
 
 /** Jobs are added no faster than in this time, so that there are five kills at least. */
 const ADDING_SECONDS = 125;
@@ -34,8 +35,8 @@ const DOWN_MS = 4_000;
 const KILL_OF_ALL = 3;
 /** This part of the jobs comes after the last kill, to show who still works. */
 const LAST_JOBS = 0.12;
-/** Without a job being added or worked. */
-const PATIENCE_MS = 40_000;
+/** Without a job being added or worked. RQ leaves one for a minute that a worker may have taken. */
+const PATIENCE_MS = 100_000;
 const LOOK_MS = 1_000;
 
 /** Returns the exit code. */
