@@ -3,73 +3,22 @@ import { LIMITS } from '../base/limits.js';
 import type { Ask } from '../service/ask.js';
 import type { Role } from '../cluster/users.js';
 import { MAX_48_BITS } from '../store/record.js';
-import type { Course, Plan } from './plan.js';
+import type { CommandFacts, CommandFlag, CommandGroup } from './command-facts.js';
 import type { RedisClient } from './redis-client.js';
 import type { Reply } from './replies.js';
 import { textOf } from './scripts/program.js';
 import type { SlotOwners } from './slot-owners.js';
 
-export type CommandGroup =
-  | 'string'
-  | 'hash'
-  | 'set'
-  | 'zset'
-  | 'list'
-  | 'stream'
-  | 'generic'
-  | 'connection'
-  | 'server'
-  | 'transactions'
-  | 'scripting'
-  | 'cluster'
-  | 'pubsub';
-/** As COMMAND names them. */
-export type CommandFlag =
-  | 'readonly'
-  | 'write'
-  | 'denyoom'
-  | 'fast'
-  | 'admin'
-  | 'no_auth'
-  | 'loading'
-  | 'stale'
-  | 'skip_slowlog'
-  | 'noscript'
-  | 'pubsub'
-  | 'blocking'
-  | 'movablekeys';
+export type { CommandFlag, CommandGroup };
 
-export interface Command {
-  /** Lower case. */
-  readonly name: string;
-  /** Words of a request, the name included; negative: at least so many. */
-  readonly arity: number;
-  readonly flags: readonly CommandFlag[];
-  /** Where keys are among the words: the first, the last (negative: from the end) and the step; all 0 without keys. */
-  readonly keys: readonly [first: number, last: number, step: number];
-  /** Others, whose places differ from request to request. @param args without the name */
-  readonly findKeys?: (args: readonly Buffer[]) => Command['keys'];
-  readonly group: CommandGroup;
-  /** The version of Redis that had it first. */
-  readonly since: string;
-  /** What follows the name. */
-  readonly usage: string;
-  readonly summary: string;
-  /** Nothing behind it on the connection begins before it is answered. */
-  readonly goesAlone?: true;
+export interface Command extends CommandFacts {
   /** @param args without the name. May throw or reject with a CommandError or a DcacheError. Left out: the plan is all there is to it. */
   readonly run?: (client: RedisClient, args: readonly Buffer[]) => Reply | Promise<Reply>;
-  /** Of commands about single keys, which can be a part of a transaction. May throw a CommandError. */
-  readonly plan?: ((args: readonly Buffer[]) => Plan) | undefined;
-  /** Of commands about single keys that have no plan: how they go where their keys are at hand, in scripts and transactions. */
-  readonly course?: (args: readonly Buffer[]) => Course;
   /** Of one with a course that is too much for one step: comes to the same in several, if its words allow that. */
   readonly inSteps?: {
     readonly suits: (args: readonly Buffer[]) => boolean;
     readonly run: (client: RedisClient, ask: Ask, args: readonly Buffer[]) => Promise<Reply>;
   };
-  /** Of one with a course that is about other keys than those among its words. */
-  readonly keysOf?: (args: readonly Buffer[]) => readonly Buffer[];
 }
 
 /** Refused before anything was done, in Redis' words. */
@@ -201,6 +150,6 @@ export function runsInTurns(command: Command | undefined): boolean {
 }
 
 /** Also where its later keys would be overtaken by what comes behind it. */
-export function mustGoAlone(command: Command, args: readonly Buffer[]): boolean {
+export function mustGoAlone(command: CommandFacts, args: readonly Buffer[]): boolean {
   return command.goesAlone === true || args.length > LIMITS.maxRequestsPerRedisConnection;
 }

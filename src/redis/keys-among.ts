@@ -1,9 +1,9 @@
 /** Which words of a request are keys, and what the store knows them by in the database of a connection (store/databases.ts). */
 import { markOf } from '../store/databases.js';
-import type { Command } from './command.js';
+import type { CommandFacts } from './command-facts.js';
 import { mapPaced, type Paced } from './pacing.js';
 
-function placesOf({ keys, findKeys }: Command, args: readonly Buffer[]): (place: number) => boolean {
+function placesOf({ keys, findKeys }: CommandFacts, args: readonly Buffer[]): (place: number) => boolean {
   const ranges = findKeys === undefined ? [keys] : [keys, findKeys(args)];
   return (place) =>
     ranges.some(([first, last, step]) => {
@@ -13,19 +13,19 @@ function placesOf({ keys, findKeys }: Command, args: readonly Buffer[]): (place:
 }
 
 /** The keys among the words that follow a command's name. */
-export function keysAmong(command: Command, args: readonly Buffer[]): readonly Buffer[] {
+export function keysAmong(command: CommandFacts, args: readonly Buffer[]): readonly Buffer[] {
   const isKey = placesOf(command, args);
   return args.filter((_, place) => isKey(place));
 }
 
 /** The words that follow a command's name, with keys as the store has them. */
-export function inDatabase(database: number, command: Command, args: readonly Buffer[]): readonly Buffer[] {
+export function inDatabase(database: number, command: CommandFacts, args: readonly Buffer[]): readonly Buffer[] {
   return database === 0 ? args : args.map(marking(database, command, args));
 }
 
 export function* inDatabasePaced(
   database: number,
-  command: Command,
+  command: CommandFacts,
   args: readonly Buffer[],
 ): Paced<readonly Buffer[]> {
   if (database === 0) return args;
@@ -34,7 +34,11 @@ export function* inDatabasePaced(
 }
 
 /** An empty key stays empty: it is refused. */
-function marking(database: number, command: Command, args: readonly Buffer[]): (word: Buffer, place: number) => Buffer {
+function marking(
+  database: number,
+  command: CommandFacts,
+  args: readonly Buffer[],
+): (word: Buffer, place: number) => Buffer {
   const isKey = placesOf(command, args);
   const mark = markOf(database);
   return (word, place) => (isKey(place) && word.length > 0 ? Buffer.concat([mark, word]) : word);

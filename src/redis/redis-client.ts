@@ -12,7 +12,7 @@ import { keyIn, nameOf } from '../store/databases.js';
 import type { SeenKey } from '../store/requests.js';
 import type { ScriptEngine } from '../store/scripts.js';
 import type { PubSub } from '../links/pubsub/pubsub.js';
-import type { Command } from './command.js';
+import type { CommandFacts } from './command-facts.js';
 import { ITEMS_A_PIECE } from './pacing.js';
 import type { Protocol, Reply } from './replies.js';
 import type { ScriptTexts } from './scripts/script-texts.js';
@@ -59,7 +59,7 @@ export interface RedisNode {
 }
 
 export interface QueuedCommand {
-  readonly command: Command;
+  readonly command: CommandFacts;
   readonly args: readonly Buffer[];
 }
 
