@@ -38,6 +38,13 @@ export const JOURNAL_MUTATIONS = [
     put: '',
   },
   {
+    name: 'journal-trimmed-before-the-image',
+    breaks: 'I31: entries stay until an image has them',
+    file: 'src/actors/ecc/disk/checkpoints.ts',
+    find: 'firstFile ?? next?.file ?? Infinity',
+    put: 'next?.file ?? firstFile ?? Infinity',
+  },
+  {
     name: 'journal-given-up-by-an-old-map',
     breaks: 'I31: maps that name forgotten lives decide nothing',
     file: 'src/replication/journal-replay.ts',
