@@ -8,7 +8,7 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { requireSupportedNode } from './node-version.mjs';
-import { ensureBuild } from './tooling/build.mjs';
+import { COMPILER, ensureBuild } from './tooling/build.mjs';
 import { BUILD_FOLLOWS, ensureDependencies } from './tooling/dependencies.mjs';
 import { ROOT } from './tooling/files.mjs';
 import { runMain } from './tooling/run.mjs';
@@ -22,7 +22,7 @@ export async function prepare() {
 
 /** Nothing where there is nothing to build, or nothing to build with: `npm ci --omit=dev`, an image that gets its packages first. */
 export async function afterInstall() {
-  const canBuild = ['src/index.ts', 'node_modules/typescript'].every((path) => existsSync(join(ROOT, path)));
+  const canBuild = ['src/index.ts', `node_modules/${COMPILER}`].every((path) => existsSync(join(ROOT, path)));
   if (!canBuild || process.env[BUILD_FOLLOWS] !== undefined) return;
   await runMain(async () => {
     requireSupportedNode();

@@ -7,12 +7,15 @@
  *     npm test -- --only lint,types             some steps
  *     npm test -- --only tests test/raft        some tests, with all their seeds; what follows goes to vitest
  */
+import { cpSync } from 'node:fs';
+import { join } from 'node:path';
 import { lintProto } from './generate/grpc.mjs';
 import { requireSupportedNode } from './node-version.mjs';
 import { releaseTests } from './test-release.mjs';
-import { ensureBuild } from './tooling/build.mjs';
+import { COMPILER, ensureBuild } from './tooling/build.mjs';
 import { changedFiles } from './tooling/changed-files.mjs';
 import { ensureDependencies } from './tooling/dependencies.mjs';
+import { ROOT } from './tooling/files.mjs';
 import { ToolError, installedTool, runCaptured, runMain, say } from './tooling/run.mjs';
 import { runTests } from './tooling/vitest.mjs';
 
@@ -26,19 +29,25 @@ let building;
 /** Once, whoever needs it first. */
 const build = () => (building ??= ensureBuild());
 
+/** Tools go by the ending of a name, and bin/dcache has none: they are shown a copy. */
+function copyOfProgram() {
+  const copy = 'node_modules/.cache/bin-dcache.cjs';
+  cpSync(join(ROOT, 'bin/dcache'), join(ROOT, copy));
+  return copy;
+}
+
 /**
  * Runs a tool over the files that it has to look at: all, or what differs from origin/main. A change of the tool's own settings is one of every file.
+ * @param forCopy the flag that lets it look into node_modules
  * @returns {Promise<string>} what it has looked at
  */
-async function checkFiles(all, { tool, settings, takes }) {
+async function checkFiles(all, { tool, settings, takes, forCopy }) {
   const changed = all ? undefined : await changedFiles();
-  if (changed === undefined || settings.some((file) => changed.includes(file))) {
-    await check(...tool, '.');
-    return 'all files';
-  }
-  const files = changed.filter((file) => takes.test(file));
-  if (files.length > 0) await check(...tool, ...files);
-  return `${files.length} files that differ from origin/main; --all looks at the others`;
+  const isAll = changed === undefined || changed.includes(settings);
+  if (isAll || changed.includes('bin/dcache')) await check(...tool, forCopy, copyOfProgram());
+  const files = isAll ? ['.'] : changed.filter((file) => takes.test(file));
+  if (files.length > 0) await check(...tool, '--no-error-on-unmatched-pattern', ...files);
+  return isAll ? 'all files' : `${files.length} files that differ from origin/main; --all looks at the others`;
 }
 
 /** The slow ones come first so that the two lanes end together. Each may return what there is to say of it. */
@@ -46,13 +55,14 @@ const STATIC_STEPS = {
   build,
   lint: (all) =>
     checkFiles(all, {
-      tool: ['eslint/bin/eslint.js', '--max-warnings', '0', '--no-warn-ignored'],
-      settings: ['eslint.config.js'],
-      takes: /\.([cm]?js|ts)$|^bin\/dcache$/,
+      tool: ['oxlint/bin/oxlint', '--deny-warnings'],
+      settings: '.oxlintrc.json',
+      forCopy: '--no-ignore',
+      takes: /\.([cm]?js|ts)$/,
     }),
   types: async () => {
     for (const project of ['test', 'src/page']) {
-      await check('typescript/bin/tsc', '-p', `${project}/tsconfig.json`, '--pretty', 'false');
+      await check(COMPILER, '-p', `${project}/tsconfig.json`, '--pretty', 'false');
     }
   },
   generated: async () => {
@@ -64,12 +74,9 @@ const STATIC_STEPS = {
     check('dependency-cruiser/bin/dependency-cruise.mjs', 'src', '--config', '.dependency-cruiser.cjs'),
   format: (all) =>
     checkFiles(all, {
-      // What it has found right it knows by its content the next time; ESLint cannot do that, since types come from other files.
-      tool: [
-        ...['prettier/bin/prettier.cjs', '--check', '--log-level', 'warn', '--ignore-unknown'],
-        ...['--cache', '--cache-strategy', 'content'],
-      ],
-      settings: ['.prettierrc.json', '.prettierignore'],
+      tool: ['oxfmt/bin/oxfmt', '--check'],
+      settings: '.oxfmtrc.json',
+      forCopy: '--with-node-modules',
       takes: /./,
     }),
   proto: lintProto,

@@ -7,6 +7,9 @@ import { bundlePage } from './bundle-page.mjs';
 import { ROOT, filesUnder, fingerprint } from './files.mjs';
 import { ToolError, installedTool, runCaptured, say } from './run.mjs';
 
+/** TypeScript 7, a native program. Version 5 stands beside it for those who use the compiler as a library: some tests, and dependency-cruiser. */
+export const COMPILER = 'typescript7/bin/tsc';
+
 const STAMP = join(ROOT, 'dist/.build-stamp');
 
 const sources = () => [
@@ -39,7 +42,7 @@ export async function ensureBuild() {
   rmSync(STAMP, { force: true });
   const startedAt = performance.now();
   const { exitCode, output } = await runCaptured(
-    installedTool('typescript/bin/tsc', '-p', 'tsconfig.json', '--pretty', String(process.stderr.isTTY ?? false)),
+    installedTool(COMPILER, '-p', 'tsconfig.json', '--pretty', String(process.stderr.isTTY ?? false)),
   );
   if (exitCode !== 0) {
     process.stderr.write(output);

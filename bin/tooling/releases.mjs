@@ -19,6 +19,8 @@ import { ToolError, runCaptured, say } from './run.mjs';
 
 const CACHE = join(ROOT, 'node_modules/.cache/dcache-releases');
 
+const BUILD_TOOLS = ['typescript', 'esbuild', 'uplot'];
+
 const readJson = (path) => JSON.parse(readFileSync(path, 'utf8'));
 
 /** @returns {{ release: string, commit: string }[]} */
@@ -44,11 +46,20 @@ async function run(command, options) {
   if (exitCode !== 0) throw new ToolError(`${command.join(' ')} failed:\n${output.trim()}`);
 }
 
-/** The installed packages of this clone do for a release that asks for the same ones; others are installed by its own build. */
+/**
+ * The installed packages of this clone do for a release that asks for the same ones; others are installed by its own build. The tools of its tests are struck
+ * off its list: it is only built here.
+ */
 function linkPackages(folder) {
   const installed = readJson(join(ROOT, 'node_modules/.package-lock.json')).packages;
-  const lock = join(folder, 'package-lock.json');
-  if (existsSync(lock) && missingDependency(readJson(lock).packages, installed) !== undefined) return;
+  const path = join(folder, 'package-lock.json');
+  if (existsSync(path)) {
+    const lock = readJson(path);
+    const isNeeded = ([place, { dev }]) => dev !== true || BUILD_TOOLS.some((name) => place === `node_modules/${name}`);
+    const packages = Object.fromEntries(Object.entries(lock.packages).filter(isNeeded));
+    if (missingDependency(packages, installed) !== undefined) return;
+    writeFileSync(path, JSON.stringify({ ...lock, packages }));
+  }
   symlinkSync(join(ROOT, 'node_modules'), join(folder, 'node_modules'), 'junction');
 }
 

@@ -1,7 +1,12 @@
 /** What JSON can say, as types: so that TypeScript takes values that come back as they were, and says why it refuses others. */
 
 export type JsonValue =
-  null | boolean | number | string | readonly JsonValue[] | { readonly [name: string]: JsonValue | undefined };
+  | null
+  | boolean
+  | number
+  | string
+  | readonly JsonValue[]
+  | { readonly [name: string]: JsonValue | undefined };
 
 /**
  * T where JSON can say it. TypeScript counts no interface as a JsonValue, since others could add members to it: here each member is looked at.

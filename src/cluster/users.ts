@@ -48,7 +48,8 @@ export const NO_USERS: Users = [];
 export const DEFAULT_USER = 'default';
 
 export type UserCommand =
-  { readonly type: 'set-user'; readonly user: User } | { readonly type: 'remove-user'; readonly name: string };
+  | { readonly type: 'set-user'; readonly user: User }
+  | { readonly type: 'remove-user'; readonly name: string };
 
 /** What somebody asks for. What it leaves out, a user who is there already keeps. */
 export interface UserChange {

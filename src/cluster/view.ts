@@ -7,7 +7,14 @@ import type { Member, Persist } from './members.js';
  * everything, does not vote yet. `removed`: the cluster has taken this node out for good.
  */
 export type NodeRole =
-  'starting' | 'joining' | 'learner' | 'follower' | 'pre-candidate' | 'candidate' | 'leader' | 'removed';
+  | 'starting'
+  | 'joining'
+  | 'learner'
+  | 'follower'
+  | 'pre-candidate'
+  | 'candidate'
+  | 'leader'
+  | 'removed';
 
 export interface ClusterView {
   readonly nodeId: NodeId;

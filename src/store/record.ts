@@ -30,7 +30,11 @@ export const RECORD_BUCKET = 19;
 export const RECORD_REMAINS = 27;
 /** Of the first record of a key. */
 export type KeyRecordKind =
-  typeof RECORD_VALUE | typeof RECORD_HEAD | typeof RECORD_PACKED | typeof RECORD_HASH | typeof RECORD_HASH_HEAD;
+  | typeof RECORD_VALUE
+  | typeof RECORD_HEAD
+  | typeof RECORD_PACKED
+  | typeof RECORD_HASH
+  | typeof RECORD_HASH_HEAD;
 export type RecordKind = KeyRecordKind | typeof RECORD_FRAGMENT | typeof RECORD_BUCKET | typeof RECORD_REMAINS;
 
 const KIND_MASK = 27;

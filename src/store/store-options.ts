@@ -10,7 +10,9 @@ import type { SlabPool } from './slab-pool.js';
 
 /** What must hold of the newest value of the key for a change to be made. An expired value counts as absent. */
 export type Condition =
-  { readonly type: 'absent' } | { readonly type: 'present' } | { readonly type: 'version'; readonly version: number };
+  | { readonly type: 'absent' }
+  | { readonly type: 'present' }
+  | { readonly type: 'version'; readonly version: number };
 
 /** `expired`: there is a value, but its time is over. I2: a miss may be answered only once its removal is committed. */
 export type LookUp = 'hit' | 'miss' | 'expired';

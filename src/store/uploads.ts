@@ -17,7 +17,8 @@ import type { FragmentRun } from './values.js';
 type Logged<Type extends LoggedWrite['type']> = Extract<LoggedWrite, { type: Type }>;
 
 export type UploadState =
-  { readonly upload: number; readonly run: FragmentRun } | { readonly upload: number; readonly refusal: Rejection };
+  | { readonly upload: number; readonly run: FragmentRun }
+  | { readonly upload: number; readonly refusal: Rejection };
 
 export class Uploads {
   private readonly states = new Map<number, UploadState>();

@@ -13,7 +13,9 @@ import { describeKvOperation } from './kv-labels.js';
 import type { Model } from './model.js';
 
 export type KvCondition =
-  { readonly type: 'absent' } | { readonly type: 'present' } | { readonly type: 'version'; readonly version: number };
+  | { readonly type: 'absent' }
+  | { readonly type: 'present' }
+  | { readonly type: 'version'; readonly version: number };
 
 /** Values are compared as texts; a recorder of binary values writes them in hexadecimal, or a digest of them. */
 export type KvInput =

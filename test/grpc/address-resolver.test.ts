@@ -14,7 +14,7 @@ test('any number of attempts may listen for the end of their channel, and the pr
     };
     experimental.createResolver(target, listener, {}).updateResolution();
   });
-  const [{ signal }] = (found.ok ? found.value[0]?.addresses : undefined) as unknown as [{ signal: AbortSignal }];
+  const [{ signal }] = ((found.ok ? found.value[0]?.addresses : []) ?? []) as unknown as [{ signal: AbortSignal }];
   for (let attempt = 0; attempt < 20; attempt++) signal.addEventListener('abort', () => undefined);
   expect(warn).not.toHaveBeenCalled();
 });

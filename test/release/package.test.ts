@@ -132,7 +132,7 @@ const CLIENT = (address: string): string => `
   client.get('fruit').then((value) => { console.log(value); return client.close(); });`;
 
 /** What a build needs beside the packages of a program; npm installs all there are, which for the tools of the tests takes minutes. */
-const BUILD_TOOLS = ['@types/cli-progress', '@types/node', 'esbuild', 'typescript', 'uplot'];
+const BUILD_TOOLS = ['@types/cli-progress', '@types/node', 'esbuild', 'typescript7', 'uplot'];
 
 /** A repository of this project in which only those are named, and nothing that has to be compiled: the packed file has that as well. */
 async function repository(): Promise<string> {

@@ -10,7 +10,8 @@ import { contract, expand, isSized } from './sized-values.js';
 export type KvRecorder = HistoryRecorder<KvInput, KvResult>;
 
 export type Recorded =
-  { readonly type: 'done'; readonly result: KvResult } | { readonly type: 'failed'; readonly error: DcacheError };
+  | { readonly type: 'done'; readonly result: KvResult }
+  | { readonly type: 'failed'; readonly error: DcacheError };
 
 /** A client of some protocol. */
 export interface Asker {

@@ -82,7 +82,8 @@ export interface WorkloadDescription {
 
 /** In the open loop latencies count from when a request was due (corrected for coordinated omission). */
 export type LoadDescription =
-  { readonly type: 'closed'; readonly clients: number } | { readonly type: 'open'; readonly perSecond: number };
+  | { readonly type: 'closed'; readonly clients: number }
+  | { readonly type: 'open'; readonly perSecond: number };
 
 export interface LatencySummary {
   readonly count: number;

@@ -9,7 +9,15 @@ export type RecordFormat = (typeof FORMATS)[number];
 
 /** What the fields of a record are called in files: columns of a table, members of a JSON object. Case, spaces and signs do not count. */
 export type FieldName =
-  'key' | 'keyBase64' | 'value' | 'valueBase64' | 'ttlMs' | 'ttlSeconds' | 'ttl' | 'version' | 'db';
+  | 'key'
+  | 'keyBase64'
+  | 'value'
+  | 'valueBase64'
+  | 'ttlMs'
+  | 'ttlSeconds'
+  | 'ttl'
+  | 'version'
+  | 'db';
 
 const NAMES: ReadonlyMap<string, FieldName> = new Map([
   ['key', 'key'],

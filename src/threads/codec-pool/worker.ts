@@ -17,7 +17,8 @@ export interface WorkerSetup {
 
 /** What came of one job: its checksum, or why there is none. */
 export type Outcome = { readonly runMs: number } & (
-  { readonly checksum: number } | { readonly code: ErrorCode; readonly message: string }
+  | { readonly checksum: number }
+  | { readonly code: ErrorCode; readonly message: string }
 );
 
 const { k, m, kernel } = workerData as WorkerSetup; // set by CodecPool

@@ -9,7 +9,8 @@ import { runLap, type Lap, type LapResult } from './lap.js';
 const GENERATOR = '--generator';
 
 type Answer =
-  { readonly type: 'result'; readonly result: LapResult } | { readonly type: 'failure'; readonly message: string };
+  | { readonly type: 'result'; readonly result: LapResult }
+  | { readonly type: 'failure'; readonly message: string };
 
 /** The generator's side: runs laps as they are asked for, until the benchmark is gone. */
 function serveLaps(): void {

@@ -18,7 +18,7 @@ let served: string[];
 class FakeNode {
   readonly watch = new KeyWatch();
   readonly links = new Map<string, ReturnType<Lines['open']>>();
-  private readonly lines = new Lines(this.watch, scheduler);
+  readonly lines = new Lines(this.watch, scheduler);
   private leader = 'a';
   private readonly topology = new TopologyNews(() => raftTopology([], this.leader));
   private readonly waits = new Waits({
