@@ -12,7 +12,7 @@ export async function releaseTests(args) {
     return 'not tried: this clone has no history to build earlier releases from (git fetch --unshallow)';
   }
   await prepare();
-  for (const release of listReleases()) await prepareRelease(release);
+  await Promise.all(listReleases().map(prepareRelease));
   return runVitest({ config: 'test/release/vitest.config.ts', all: true, command: 'npm run test:release --', args });
 }
 

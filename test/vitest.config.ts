@@ -6,7 +6,8 @@ import { LongestFirst } from './support/longest-first.js';
 const LONG = [
   'test/process/!(ecc-serving|failover).test.ts',
   'test/{kv-conformance,nemesis}/{ecc,raft,redis,redis-long}.test.ts',
-  'test/redis-clients/{cluster-clients,failover,load}.test.ts',
+  'test/redis-clients/{bad-input,cluster-clients,databases,failover,load,lua-of-redis,transactions}.test.ts',
+  'test/redis/collections/large-collections.test.ts',
   'test/request-path/request-path.test.ts',
   'test/simulator/{many-seeds,minimize/minimize}.test.ts',
   'test/docs/code-blocks.test.ts',
@@ -24,8 +25,8 @@ export default defineConfig({
     // For what hangs: a busy machine may take ten times as long as a quiet one.
     testTimeout: 600_000,
     hookTimeout: 600_000,
-    // One more than there are cores on a small machine, since tests wait a part of their time; but three clusters at once are more than two cores bear.
-    maxWorkers: TRIES_ALL ? 2 : 3,
+    // One more than there are cores on a small machine, since tests wait a part of their time.
+    maxWorkers: 3,
     // Scenes with real processes could run side by side within a file as well (`--maxConcurrency 5`, where there are many cores). On two, nodes
     // take time of the processors even while they wait: five scenes a file took a third more of it than one, and a third longer.
     maxConcurrency: 1,

@@ -37,6 +37,9 @@ function keepEarlierThreads() {
  */
 const OUTSIDE = ['lmdb', 'piscina', '@ronomon/reed-solomon', 'pino-pretty', 'typescript', 'ioredis', 'memjs'];
 
+/** grpc-js asks for it only to serve channelz and load reports, which nodes do not: inside, both threads would parse it at every start. */
+const NEVER_LOADED = ['@grpc/proto-loader'];
+
 /** CommonJS packages expect these three. */
 const BANNER = `
 import { createRequire as createRequire_ } from 'node:module';
@@ -105,7 +108,7 @@ export async function bundleDcache() {
       format: 'esm',
       platform: 'node',
       target: 'node20',
-      external: OUTSIDE,
+      external: [...OUTSIDE, ...NEVER_LOADED],
       sourcemap: 'linked',
       sourcesContent: false,
       banner: { js: BANNER },

@@ -78,7 +78,7 @@ async function buildFromHistory({ release, commit }, folder) {
       `This clone does not have commit ${commit} of release ${release}: run \`git fetch --unshallow\`.`,
     );
   }
-  say(`Building release ${release} from commit ${commit.slice(0, 7)}, once. This takes about a minute.`);
+  say(`Building release ${release} from commit ${commit.slice(0, 7)}, once.`);
   const archive = join(folder, 'release.tar');
   await run(['git', 'archive', '--output', archive, commit]);
   await run(['tar', '-xf', archive, '-C', folder]);

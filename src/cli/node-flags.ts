@@ -1,6 +1,5 @@
 /** The settings of a node as flags of `node start`, each with its environment variable, and the configuration file behind them. */
 import { Flags } from '@oclif/core';
-import { readConfigFile } from '../node/config-file.js';
 import type { NodeOptions } from '../node/node-options.js';
 import { flagOf, SETTING_NAMES, settingOf, type SettingName } from '../node/settings.js';
 
@@ -50,8 +49,10 @@ export const nodeFlags = {
 };
 
 /** Flags and environment over the configuration file. Throws CONFIG_INVALID for a file that cannot be used. */
-export function nodeOptions(flags: Readonly<Record<string, unknown>>): NodeOptions {
-  const file = typeof flags.config === 'string' ? readConfigFile(flags.config) : {};
+export async function nodeOptions(flags: Readonly<Record<string, unknown>>): Promise<NodeOptions> {
+  // The parser of YAML is loaded by those who have a file.
+  const file =
+    typeof flags.config === 'string' ? (await import('../node/config-file.js')).readConfigFile(flags.config) : {};
   const given = SETTING_NAMES.map((name) => [name, optionOf(name, flags[flagOf(name)])] as const);
   const flagged = Object.fromEntries(given.filter(([, value]) => value !== undefined));
   const origins = Object.fromEntries(Object.entries(file.origins ?? {}).filter(([name]) => !(name in flagged)));

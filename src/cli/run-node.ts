@@ -26,7 +26,6 @@ const HEAP_GROWTH_PERCENT = 200;
  * it cannot start or fails.
  */
 export async function runNode(options: NodeOptions, say: (line: string) => void): Promise<'stopped' | 'to-restart'> {
-  setFlagsFromString(`--heap-growing-percent=${HEAP_GROWTH_PERCENT}`);
   let onFailed: (error: DcacheError) => void = () => undefined;
   const failed = new Promise<never>((_, reject) => {
     onFailed = reject;
@@ -48,6 +47,8 @@ export async function runNode(options: NodeOptions, say: (line: string) => void)
       ...(options.supervised === true ? { onRestartAsked: () => onAsked('to-restart') } : {}),
     };
     const { node, closeLog } = await startNode(options, listener, programName());
+    // Not before the control thread has loaded: with any flag changed, V8 refuses the code that Node brings along compiled, and what it has cached.
+    setFlagsFromString(`--heap-growing-percent=${HEAP_GROWTH_PERCENT}`);
     try {
       const { nodeId, clientListen, dataFolder } = node.config;
       say(`${nodeId} listens on ${clientListen}, data in ${dataFolder}`);

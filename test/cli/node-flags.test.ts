@@ -26,22 +26,22 @@ test.each(SETTING_NAMES)('%s becomes the same option as a flag and in the file',
   const value = SOME_VALUE[kind];
   const flag = `--${flagOf(name)}`;
   const { flags } = await Parser.parse(kind === 'true or false' ? [flag] : [flag, String(value)], { flags: nodeFlags });
-  expect(nodeOptions(flags)).toMatchObject({ [name]: value });
+  expect(await nodeOptions(flags)).toMatchObject({ [name]: value });
   expect(parseConfig('c.yaml', JSON.stringify({ [name]: value }))).toMatchObject({ [name]: value });
 });
 
-test('flags become options, lists of peers are taken apart', () => {
-  const options = nodeOptions({ 'tick-ms': 20, 'control-listen': 'a:1', peers: ' n1=a:1, n2=b:1,' });
+test('flags become options, lists of peers are taken apart', async () => {
+  const options = await nodeOptions({ 'tick-ms': 20, 'control-listen': 'a:1', peers: ' n1=a:1, n2=b:1,' });
   expect(options).toMatchObject({ tickMs: 20, controlListen: 'a:1', peers: ['n1=a:1', 'n2=b:1'] });
   expect(options).not.toHaveProperty('id');
 });
 
-test('a flag wins over the file, and is then called by its own name', () => {
+test('a flag wins over the file, and is then called by its own name', async () => {
   const folder = mkdtempSync(join(tmpdir(), 'dcache-flags-'));
   try {
     const config = join(folder, 'c.yaml');
     writeFileSync(config, 'tickMs: 1\nid: n2\n');
-    const options = nodeOptions({ config, 'tick-ms': 2 });
+    const options = await nodeOptions({ config, 'tick-ms': 2 });
     expect(options).toMatchObject({ tickMs: 2, id: 'n2', origins: { id: `${config}, line 2: id` } });
     expect(options.origins).not.toHaveProperty('tickMs');
   } finally {

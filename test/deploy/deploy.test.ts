@@ -75,7 +75,7 @@ describe.each([
         vi.stubEnv(variable, value);
       }
       const { flags } = await Parser.parse([], { flags: nodeFlags });
-      const config = resolveConfig(nodeOptions(flags), 1);
+      const config = resolveConfig(await nodeOptions(flags), 1);
       expect(config).toMatchObject({
         mode,
         nodeId: name,
@@ -123,7 +123,7 @@ describe('the manifests for Kubernetes', () => {
       delete told['DCACHE_CLUSTER_SECRET_FILE']; // is not here
       for (const [variable, value] of Object.entries(told)) vi.stubEnv(variable, value);
       const { flags } = await Parser.parse([], { flags: nodeFlags });
-      const config = resolveConfig(nodeOptions(flags), 1);
+      const config = resolveConfig(await nodeOptions(flags), 1);
       expect(config).toMatchObject({ nodeId: name, advertiseHost: `${name}.dcache-nodes`, ecc: { k: 3, m: 2 } });
       expect(config.founders.map(({ nodeId }) => nodeId)).toEqual(names);
       vi.unstubAllEnvs();

@@ -60,7 +60,9 @@ class Project {
 
   /** A script of Node. */
   async run(script: string, ...args: string[]): Promise<Outcome> {
-    const child = new Child(script, [script, ...args], { cwd: this.folder });
+    // npm may need them for its registry.
+    const env = { NODE_EXTRA_CA_CERTS: process.env.NODE_EXTRA_CA_CERTS ?? '' };
+    const child = new Child(script, [script, ...args], { cwd: this.folder, env });
     const { exitCode } = await child.ended;
     return { exitCode, output: child.stdout + child.stderr };
   }
@@ -211,6 +213,8 @@ describe('a program that is', () => {
       strict: true,
       target: 'es2022',
       types: ['node'],
+      // The compiler's own declarations: those of packages are checked.
+      skipDefaultLibCheck: true,
       module,
       moduleResolution,
       outDir: 'out',

@@ -43,7 +43,8 @@ export class Child {
     const inherited = Object.entries(process.env).filter(([variable]) => !variable.startsWith('DCACHE_'));
     const child = spawn(program, [...execArgv, ...args], {
       cwd,
-      env: { ...Object.fromEntries(inherited), ...env },
+      // Node takes a tenth of a second to read the machine's authorities; the tests have their own.
+      env: { ...Object.fromEntries(inherited), NODE_EXTRA_CA_CERTS: '', ...env },
     });
     this.child = child;
     living.add(child);

@@ -5,15 +5,17 @@ import { BaseSequencer, type TestSpecification } from 'vitest/node';
 /** From the top of the project; files and folders that take longer than ten seconds, the longest first. */
 const LONG = [
   'test/simulator/many-seeds.test.ts',
+  'test/kv-conformance/ecc.test.ts',
   'test/simulator/ecc/ecc-simulator.test.ts',
   'test/process/default-layout.test.ts',
   'test/process/ecc-survival.test.ts',
   'test/process/ecc-losses.test.ts',
   'test/process/ecc-recovery.test.ts',
   'test/process/bench.test.ts',
-  'test/kv-conformance/ecc.test.ts',
+  'test/nemesis/',
   'test/process/',
   'test/kv-conformance/',
+  'test/redis-clients/',
   'test/simulator/simulator.test.ts',
   'test/cli/kv-commands.test.ts',
 ];

@@ -18,10 +18,13 @@ test.skipIf(TRIES_ALL).each(FIRST_SEEDS)(
 );
 
 // Among what it evicts are fragments of values that are being written.
-test('under a small cap that large values fill while they are written, no node holds more than it may', async () => {
-  const report = await run(9879, 'ecc');
-  expect(report.verdict.type, describeFailure(report)).toBe('passed');
-});
+test.runIf(TRIES_ALL)(
+  'under a small cap that large values fill while they are written, no node holds more than it may',
+  async () => {
+    const report = await run(9879, 'ecc');
+    expect(report.verdict.type, describeFailure(report)).toBe('passed');
+  },
+);
 
 test('a run of ecc mode is the same again for the same seed', async () => {
   const first = await run(5, 'ecc');

@@ -24,7 +24,7 @@ export default class NodeStart extends BaseCommand {
     // Also for what is wrong with the flags.
     this.voice = await jsonVoice({ logFormat: process.env['DCACHE_LOG_FORMAT'] });
     const { flags } = await this.parse(NodeStart);
-    const options = nodeOptions(flags);
+    const options = await nodeOptions(flags);
     this.voice = await jsonVoice(options);
     // Standard output is the log's.
     const end = await runNode(options, (line) => {
