@@ -31,6 +31,7 @@ export const CLUSTER_VERSIONS = [
     switchesOn:
       'databases 1 to 15 of Redis clients; sets, sorted sets, lists and streams; collections of any size, which end and are renamed by their heads; scripts in batches, and in turns; lines of clients that wait, and keys that they track; which events of keys are published; channels of users; plain links between control threads; lives that go on from a disk',
   },
+  { version: 6, release: '0.3.0', switchesOn: 'one Append a peer and turn for all partitions, and one answer' },
 ] as const satisfies readonly ClusterVersion[];
 
 export interface ClusterVersion {
@@ -59,6 +60,8 @@ export const DATABASES_CLUSTER_VERSION = 5;
 export const CHANNELS_CLUSTER_VERSION = 5;
 /** From here on a process may go on with the life of one that was stopped (resume-plan.ts). */
 export const RESUME_CLUSTER_VERSION = 5;
+/** From here on Appends for several partitions are one message, and so are their answers (replication/turn-codec.ts). */
+export const TURNS_CLUSTER_VERSION = 6;
 export const NEWEST_CLUSTER_VERSION: number = Math.max(...CLUSTER_VERSIONS.map(({ version }) => version));
 
 export function releaseOf(clusterVersion: number): string {

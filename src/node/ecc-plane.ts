@@ -109,6 +109,7 @@ export class EccPlane implements NodePlane {
     this.links = await openDataLinks({
       listen: this.settings.dataListen,
       self: this.linkSelf,
+      clusterVersion: () => this.store.currentView?.clusterVersion ?? 0,
       handler: this.store,
       onForwarding: (connection, from) =>
         service.access.believesNodes || protectsNodes(config.security)

@@ -1,5 +1,5 @@
 /**
- * Data messages as bytes: what data links carry, and what the simulator hands from node to node.
+ * Data messages as bytes, one by one; turn-codec.ts puts those of a turn together.
  *
  *   message := kind(1 byte) fields        (numbers are varints, byte strings have their length before them)
  *
@@ -36,9 +36,9 @@ import {
   writeSegment,
 } from './transfer-codec.js';
 import type { Append, AppendReply, Contribution, DataMessage, DataShard, LogEntry, ShardReply } from './messages.js';
-import { PRESSURES } from './node-memory.js';
+import { type Pressure, PRESSURES } from './node-memory.js';
 
-/** Numbers on the wire. */
+/** Numbers on the wire; turn-codec.ts has two more. */
 const KINDS = {
   append: 0,
   'append-reply': 1,
@@ -58,7 +58,7 @@ const TYPES = new Map(
   (Object.keys(KINDS) as readonly DataMessage['type'][]).map((type) => [KINDS[type] as number, type]),
 );
 
-const STATUSES = ['matched', 'gap', 'not-yet', 'stale'] as const satisfies readonly AppendReply['status'][];
+export const STATUSES = ['matched', 'gap', 'not-yet', 'stale'] as const satisfies readonly AppendReply['status'][];
 
 /** Kind and numbers of any message are at most this long. */
 const FIXED_BYTES = 96;
@@ -232,15 +232,13 @@ function readAppend(reader: ByteReader, durableIndex?: number): Append {
 
 function readAppendReply(reader: ByteReader, flushedIndex?: number): AppendReply {
   const { group, position } = readPartition(reader);
-  const status = STATUSES[reader.uint8()];
-  if (status === undefined) throw new MalformedBytes('reply to an Append with an unknown status');
+  const status = readStatus(reader);
   const epoch = reader.varint();
   const joinIndex = reader.varint();
   const index = reader.varint();
   const appliedIndex = reader.varint();
   const freeBytes = reader.varint();
-  const pressure = PRESSURES[reader.uint8()];
-  if (pressure === undefined) throw new MalformedBytes('reply to an Append with an unknown pressure');
+  const pressure = readPressure(reader);
   return {
     type: 'append-reply',
     group,
@@ -254,6 +252,18 @@ function readAppendReply(reader: ByteReader, flushedIndex?: number): AppendReply
     pressure,
     flushedIndex,
   };
+}
+
+export function readStatus(reader: ByteReader): AppendReply['status'] {
+  const status = STATUSES[reader.uint8()];
+  if (status === undefined) throw new MalformedBytes('reply to an Append with an unknown status');
+  return status;
+}
+
+export function readPressure(reader: ByteReader): Pressure {
+  const pressure = PRESSURES[reader.uint8()];
+  if (pressure === undefined) throw new MalformedBytes('reply to an Append with an unknown pressure');
+  return pressure;
 }
 
 type Parity = NonNullable<ShardReply['parity']>;

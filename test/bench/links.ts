@@ -5,7 +5,7 @@
 import { Client, credentials, Server, ServerCredentials, type ServerDuplexStream } from '@grpc/grpc-js';
 import { openDataLinks } from '../../src/links/data/data-links.js';
 import { FRAME_HEADER_BYTES } from '../../src/links/data/frame.js';
-import { framesOf, messagesIn, sized } from '../../src/links/data/message-frames.js';
+import { framesOf, messagesIn } from '../../src/links/data/message-frames.js';
 import { type Incarnation, type NodeId, isIncarnation, isNodeId } from '../../src/base/ids.js';
 import { LIMITS } from '../../src/base/limits.js';
 import { NULL_LOGGER } from '../../src/base/log.js';
@@ -94,7 +94,7 @@ async function openGrpcPath(name: string, together: boolean): Promise<Path> {
     send: (messages) => {
       const turns = together ? [messages] : messages.map((message) => [message]);
       for (const some of turns) {
-        for (const frame of framesOf(some.map(sized))) {
+        for (const frame of framesOf(some)) {
           backlogBytes += frame.length;
           stream.write(frame, () => (backlogBytes -= frame.length));
         }

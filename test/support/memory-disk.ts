@@ -52,6 +52,8 @@ export class MemoryDisk implements ValueDisk {
   isFull = false;
   /** What is asked is done before the call returns. */
   isAtOnce = false;
+  /** For whoever checks that nothing in that file is needed. */
+  onRemovingJournal: (file: number) => void = () => undefined;
   private readonly files: ValueFiles;
   private readonly later: (task: () => void) => void;
   private readonly lines = new Map<number | 'journal', Chore[]>();
@@ -79,6 +81,7 @@ export class MemoryDisk implements ValueDisk {
   }
 
   removeJournal(file: number): Promise<void> {
+    this.onRemovingJournal(file);
     return this.ask('journal', () => this.files.journal.delete(file) || true);
   }
 

@@ -13,6 +13,8 @@ import { LIMITS } from '../../base/limits.js';
 import { errorFields, type Logger } from '../../base/log.js';
 import type { Metrics } from '../../base/metrics.js';
 import type { GroupMember } from '../../cluster/cluster-map.js';
+import { NEWEST_CLUSTER_VERSION, TURNS_CLUSTER_VERSION } from '../../cluster/cluster-version.js';
+import { dataMessageBytes } from '../../replication/message-codec.js';
 import { type DataMessage, isBulk } from '../../replication/messages.js';
 import { AcceptedSockets } from '../accepted-sockets.js';
 import { type Security, UNPROTECTED } from '../../security/node-security.js';
@@ -32,7 +34,7 @@ import {
 } from './greeting.js';
 import { InboundLink, type LinkParts, type LinkTimings, type OnForwarding } from './inbound-link.js';
 import { LinkRecord } from './link-record.js';
-import { FrameBuffers, frameOf, framesOf, sized, type SizedMessage, SMALLEST_REUSED_BYTES } from './message-frames.js';
+import { FrameBuffers, frameOf, framesOf, SMALLEST_REUSED_BYTES } from './message-frames.js';
 
 /** More does not wait for the end of the turn: whoever hears takes a frame in one piece. */
 const GATHERED_BYTES = 128 * 1024;
@@ -41,6 +43,8 @@ export interface DataLinksOptions {
   /** host:port to listen on; loopback and any free port if left out. */
   readonly listen?: string;
   readonly self: LinkSelf;
+  /** As this node has applied it; the newest if left out. */
+  readonly clusterVersion?: () => number;
   /** Called in turns of their own, never from within a method of DataLinks. */
   readonly handler: DataLinkHandler;
   /** Called when another node wants to ask what its clients ask it; none may if left out. */
@@ -166,10 +170,10 @@ export async function openDataLinks(options: DataLinksOptions): Promise<SocketDa
   const { listen = DEFAULT_LISTEN, self, handler, scheduler = eventLoopScheduler, timings = DEFAULT_TIMINGS } = options;
   const record = new LinkRecord(options.logger, options.metrics, () => scheduler.nowMs());
   const server = createServer();
-  const { onForwarding, security = UNPROTECTED } = options;
+  const { onForwarding, security = UNPROTECTED, clusterVersion = () => NEWEST_CLUSTER_VERSION } = options;
   const { dialer } = security;
   const buffers = new FrameBuffers();
-  const parts = { self, handler, scheduler, timings, record, buffers, dialer, onForwarding };
+  const parts = { self, clusterVersion, handler, scheduler, timings, record, buffers, dialer, onForwarding };
   const links = new SocketDataLinks(server, parts, security.guardNodes({ protocols: [], refusal: '' }));
   await bind(server, listen);
   server.on('error', (error) => options.logger.error(errorFields(error), 'the data port failed'));
@@ -220,7 +224,7 @@ class OutboundLink {
   private readonly connection: Connection;
   private readonly remoteHost: string;
   private to: GroupMember | undefined;
-  private outbox: SizedMessage[] = [];
+  private outbox: DataMessage[] = [];
   private outboxBytes = 0;
 
   constructor(socket: Socket, parts: LinkParts, listener: OutboundLinkListener) {
@@ -246,19 +250,20 @@ class OutboundLink {
   send(message: DataMessage): void {
     const { connectedTo } = this;
     if (connectedTo === undefined) return;
-    const waiting = sized(message);
-    const backlogBytes = this.outboxBytes + this.connection.backlogBytes + waiting.sizeBytes;
+    const sizeBytes = dataMessageBytes(message);
+    assert(sizeBytes <= LIMITS.maxDataMessageBytes, 'a data message fits its bound');
+    const backlogBytes = this.outboxBytes + this.connection.backlogBytes + sizeBytes;
     if (backlogBytes > LIMITS.maxLinkBacklogBytes) {
       this.connection.fail(new LinkFault('backlog', `${backlogBytes} bytes were waiting for ${connectedTo.nodeId}`));
       return;
     }
     if (isBulk(message)) {
       this.flush();
-      this.transmit([waiting], waiting.sizeBytes);
+      this.transmit([message], sizeBytes);
       return;
     }
-    this.outbox.push(waiting);
-    this.outboxBytes += waiting.sizeBytes;
+    this.outbox.push(message);
+    this.outboxBytes += sizeBytes;
     if (this.outboxBytes >= GATHERED_BYTES) this.flush();
     else if (this.outbox.length === 1) this.parts.scheduler.whenGathered(this.flush);
   }
@@ -274,16 +279,17 @@ class OutboundLink {
     if (outbox.length > 0) this.transmit(outbox, outboxBytes);
   };
 
-  private transmit(messages: readonly SizedMessage[], sizeBytes: number): void {
+  private transmit(messages: readonly DataMessage[], sizeBytes: number): void {
     if (this.connectedTo === undefined) return;
-    const { buffers, record } = this.parts;
+    const { buffers, record, clusterVersion } = this.parts;
+    const framing = { buffers, joinsPartitions: clusterVersion() >= TURNS_CLUSTER_VERSION };
     record.sent.messages.add(messages.length);
     if (sizeBytes < SMALLEST_REUSED_BYTES) {
-      const frame = frameOf(messages, sizeBytes, buffers);
+      const frame = frameOf(messages, sizeBytes, framing);
       record.sent.bytes.add(frame.length);
       return this.connection.send(frame);
     }
-    for (const frame of framesOf(messages, buffers)) {
+    for (const frame of framesOf(messages, framing)) {
       record.sent.bytes.add(frame.length);
       this.connection.send(frame, () => buffers.giveBack(frame));
     }

@@ -35,6 +35,7 @@ export interface LinkTimings extends ConnectionTimings {
 /** What all links of a node have in common. */
 export interface LinkParts {
   readonly self: LinkSelf;
+  readonly clusterVersion: () => number;
   readonly handler: DataLinkHandler;
   readonly scheduler: Scheduler;
   readonly timings: LinkTimings;

@@ -1,11 +1,11 @@
 /** Data messages in frames: those of one turn in one frame, or in a few when they are large. */
-import { assert } from '../../base/assert.js';
 import { ByteReader, MalformedBytes } from '../../base/byte-reader.js';
 import { ByteWriter } from '../../base/byte-writer.js';
 import { ByteSlab } from '../../base/bytes.js';
 import { LIMITS } from '../../base/limits.js';
-import { dataMessageBytes, readDataMessage, writeDataMessage } from '../../replication/message-codec.js';
+import { dataMessageBytes } from '../../replication/message-codec.js';
 import type { DataMessage } from '../../replication/messages.js';
+import { readTurn, writeTurn } from '../../replication/turn-codec.js';
 import { FRAME_HEADER_BYTES, LinkFault, PAYLOAD_UNIT_BYTES, sealFrame } from './frame.js';
 
 /** The count of messages, and padding. */
@@ -13,49 +13,40 @@ const FRAMING_BYTES = 16;
 /** Of a frame with messages. */
 export const MAX_PAYLOAD_BYTES = LIMITS.maxDataMessageBytes + FRAMING_BYTES;
 
-/** A message that waits for its frame. */
-export interface SizedMessage {
-  readonly message: DataMessage;
-  /** At least what it takes. */
-  readonly sizeBytes: number;
+/** How frames are written. */
+export interface Framing {
+  /** What they are written in, and may be given back to. */
+  readonly buffers: FrameBuffers;
+  /** See `writeTurn`. */
+  readonly joinsPartitions: boolean;
 }
 
-export function sized(message: DataMessage): SizedMessage {
-  const sizeBytes = dataMessageBytes(message);
-  assert(sizeBytes <= LIMITS.maxDataMessageBytes, 'a data message fits its bound');
-  return { message, sizeBytes };
-}
-
-/**
- * Copies what the messages hold. Each frame is of at most maxDataFrameBytes, or of one message.
- * @param buffers what frames are written in, and may be given back to.
- */
+/** Copies what the messages hold. Each frame is of at most maxDataFrameBytes, or of one message. */
 export function* framesOf(
-  messages: readonly SizedMessage[],
-  buffers = new FrameBuffers(),
+  messages: readonly DataMessage[],
+  framing: Framing = { buffers: new FrameBuffers(), joinsPartitions: true },
 ): IterableIterator<Uint8Array<ArrayBuffer>> {
-  for (let first = 0; first < messages.length;) {
-    let end = first;
-    let bytes = 0;
-    for (; end < messages.length; end++) {
-      const { sizeBytes = 0 } = messages[end] ?? {};
-      if (end > first && bytes + sizeBytes > LIMITS.maxDataFrameBytes) break;
-      bytes += sizeBytes;
+  let first = 0;
+  let bytes = 0;
+  for (const [at, message] of messages.entries()) {
+    const sizeBytes = dataMessageBytes(message);
+    if (at > first && bytes + sizeBytes > LIMITS.maxDataFrameBytes) {
+      yield frameOf(messages.slice(first, at), bytes, framing);
+      [first, bytes] = [at, 0];
     }
-    yield frameOf(messages.slice(first, end), bytes, buffers);
-    first = end;
+    bytes += sizeBytes;
   }
+  if (first < messages.length) yield frameOf(messages.slice(first), bytes, framing);
 }
 
 /** @param sizeBytes of all messages, at most maxDataFrameBytes unless there is one */
 export function frameOf(
-  messages: readonly SizedMessage[],
+  messages: readonly DataMessage[],
   sizeBytes: number,
-  buffers: FrameBuffers,
+  { buffers, joinsPartitions }: Framing,
 ): Uint8Array<ArrayBuffer> {
   const writer = new ByteWriter(buffers.take(FRAME_HEADER_BYTES + FRAMING_BYTES + sizeBytes));
-  writer.skip(FRAME_HEADER_BYTES).varint(messages.length);
-  for (const { message } of messages) writeDataMessage(writer, message);
+  writeTurn(writer.skip(FRAME_HEADER_BYTES), messages, joinsPartitions);
   const frame = writer.align(PAYLOAD_UNIT_BYTES).finishView();
   sealFrame('messages', frame);
   return frame;
@@ -63,10 +54,9 @@ export function frameOf(
 
 /** Byte strings of the messages are views of `payload`, which is theirs. Throws LinkFault. */
 export function messagesIn(payload: Uint8Array): DataMessage[] {
-  const messages: DataMessage[] = [];
   try {
     const reader = new ByteReader(payload);
-    for (let left = reader.varint(); left > 0; left--) messages.push(readDataMessage(reader));
+    const messages = readTurn(reader);
     reader.align(PAYLOAD_UNIT_BYTES);
     reader.end();
     return messages;

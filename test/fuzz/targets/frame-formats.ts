@@ -25,7 +25,7 @@ import {
   type Question,
   questionsIn,
 } from '../../../src/links/pubsub/questions.js';
-import { framesOf, MAX_PAYLOAD_BYTES, messagesIn, sized } from '../../../src/links/data/message-frames.js';
+import { FrameBuffers, framesOf, MAX_PAYLOAD_BYTES, messagesIn } from '../../../src/links/data/message-frames.js';
 import {
   answersIn,
   FrameWriter,
@@ -54,7 +54,11 @@ const payloadOf = (frame: Uint8Array): Uint8Array => frame.slice(FRAME_HEADER_BY
 
 const someFrame = fc
   .array(ANY_DATA_MESSAGE, { minLength: 1, maxLength: 4 })
-  .map((messages) => concatBytes([...framesOf(messages.map(sized))]));
+  .chain((messages) =>
+    fc
+      .boolean()
+      .map((joinsPartitions) => concatBytes([...framesOf(messages, { buffers: new FrameBuffers(), joinsPartitions })])),
+  );
 const someGreeting = fc
   .record({ self: fc.integer({ min: 1, max: 9 }), founded: fc.boolean(), k: fc.nat(20), m: fc.nat(10) })
   .map(({ self, founded, k, m }) =>
@@ -120,7 +124,7 @@ function readLink(input: Uint8Array): void {
 
 function readMessages(payload: Uint8Array): void {
   const messages = messagesIn(payload);
-  const again = [...framesOf(messages.map(sized))].flatMap((frame) => messagesIn(payloadOf(frame)));
+  const again = [...framesOf(messages)].flatMap((frame) => messagesIn(payloadOf(frame)));
   assert.deepEqual(again, messages);
 }
 

@@ -3,7 +3,7 @@ import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { FRAME_HEADER_BYTES, LinkFault, sealFrame } from '../../../src/links/data/frame.js';
 import { FrameReader } from '../../../src/links/data/connection.js';
-import { framesOf, messagesIn, sized } from '../../../src/links/data/message-frames.js';
+import { framesOf, messagesIn } from '../../../src/links/data/message-frames.js';
 import { concatBytes } from '../../../src/base/bytes.js';
 import { LIMITS } from '../../../src/base/limits.js';
 import { ANY_DATA_MESSAGE } from '../../support/data-message-arbitraries.js';
@@ -158,7 +158,7 @@ test('random bytes are a fault or the beginning of a frame, never another error'
 test('messages of every kind travel in one frame', () => {
   fc.assert(
     fc.property(fc.array(ANY_DATA_MESSAGE, { minLength: 1, maxLength: 8 }), (messages) => {
-      const frames = [...framesOf(messages.map(sized))];
+      const frames = [...framesOf(messages)];
       expect(frames).toHaveLength(1);
       expect(messagesIn((frames[0] ?? new Uint8Array(0)).subarray(FRAME_HEADER_BYTES))).toEqual(messages);
     }),
@@ -169,9 +169,7 @@ test('frames are cut at their bound, and hold one message at least', () => {
   const large = new Uint8Array(LIMITS.maxDataFrameBytes + 1);
   const half = new Uint8Array(LIMITS.maxDataFrameBytes / 2);
   const messages = [append(1), append(2, large), append(3), append(4, half), append(5, half), append(6)];
-  const counts = [...framesOf(messages.map(sized))].map(
-    (frame) => messagesIn(frame.subarray(FRAME_HEADER_BYTES)).length,
-  );
+  const counts = [...framesOf(messages)].map((frame) => messagesIn(frame.subarray(FRAME_HEADER_BYTES)).length);
   expect(counts).toEqual([1, 1, 2, 2]);
 });
 

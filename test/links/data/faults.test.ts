@@ -2,7 +2,7 @@
 import { afterEach, describe, expect, test } from 'vitest';
 import { emptyFrame } from '../../../src/links/data/frame.js';
 import { greetingFrame } from '../../../src/links/data/greeting.js';
-import { framesOf, sized } from '../../../src/links/data/message-frames.js';
+import { framesOf } from '../../../src/links/data/message-frames.js';
 import { LIMITS } from '../../../src/base/limits.js';
 import type { DataMessage } from '../../../src/replication/messages.js';
 import { waitFor } from '../../support/wait-for.js';
@@ -14,7 +14,7 @@ const N1 = nodeId('n1');
 const N2 = nodeId('n2');
 
 function frameOf(...messages: readonly DataMessage[]): Uint8Array {
-  const [frame, ...others] = framesOf(messages.map(sized));
+  const [frame, ...others] = framesOf(messages);
   if (frame === undefined || others.length > 0) throw new Error('these messages are one frame');
   return frame;
 }

@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import type { Incarnation, NodeId } from '../../../src/base/ids.js';
+import { NEWEST_CLUSTER_VERSION } from '../../../src/cluster/cluster-version.js';
 import { Prng } from '../../../src/base/prng.js';
 import type { GroupMember } from '../../../src/cluster/cluster-map.js';
 import type { DataMessage } from '../../../src/replication/messages.js';
@@ -46,6 +47,7 @@ function twoNodes() {
       cluster: 'the cluster',
       address: `${host === A ? 'a' : 'b'}:1`,
       self: { nodeId: host, incarnation: incarnation as Incarnation, clusterId: () => 'c', k: 2, m: 1 },
+      clusterVersion: () => NEWEST_CLUSTER_VERSION,
       prng: new Prng(3),
       handler: {
         onMessages: (_from, messages) => {

@@ -4,7 +4,7 @@
  * on it arrives in order and once; when it breaks, what was under way is lost, and the two ends notice at different times. A
  * process that is paused leaves what has arrived in its sockets and takes it when it runs again.
  *
- * Messages travel as the bytes of message-codec.ts, written when they are sent. Some are written once more when they arrive: a
+ * Messages travel as the bytes of turn-codec.ts, written when they are sent. Some are written once more when they arrive: a
  * message that was handed over must not change.
  */
 import { copyOfBulk } from '../../support/copy-of-bulk.js';
@@ -15,7 +15,8 @@ import { ByteWriter } from '../../../src/base/byte-writer.js';
 import type { Incarnation, NodeId } from '../../../src/base/ids.js';
 import type { Prng } from '../../../src/base/prng.js';
 import { sameMember, type GroupMember } from '../../../src/cluster/cluster-map.js';
-import { readDataMessage, writeDataMessage } from '../../../src/replication/message-codec.js';
+import { TURNS_CLUSTER_VERSION } from '../../../src/cluster/cluster-version.js';
+import { readTurn, writeTurn } from '../../../src/replication/turn-codec.js';
 import type { DataMessage } from '../../../src/replication/messages.js';
 import type { SimThread } from '../thread.js';
 import type { DataConnection } from './data-connection.js';
@@ -33,6 +34,7 @@ export interface DataLinksParts {
   readonly address: string;
   readonly thread: SimThread;
   readonly self: LinkSelf;
+  readonly clusterVersion: () => number;
   readonly handler: DataLinkHandler;
   readonly prng: Prng;
   /** Messages are about to be taken by this node. */
@@ -162,10 +164,9 @@ export class SimDataLinks implements DataLinks {
   onFrame(connection: DataConnection, from: GroupMember, frame: Uint8Array, sent: readonly DataMessage[]): void {
     if (this.closed || this.incoming.get(from.nodeId)?.connection !== connection) return;
     const reader = new ByteReader(frame);
-    const messages: DataMessage[] = [];
-    while (reader.remaining > 0) messages.push(readDataMessage(reader));
+    const messages = readTurn(reader);
     reader.end();
-    if (this.parts.prng.chance(1, COMPARE_ONE_IN)) this.parts.net.expectUnchanged(frame, framed(sent), from);
+    if (this.parts.prng.chance(1, COMPARE_ONE_IN)) this.parts.net.expectUnchanged(framed(messages), framed(sent), from);
     this.parts.onDelivery(from, messages);
     this.parts.handler.onMessages(from, messages);
   }
@@ -213,12 +214,12 @@ export class SimDataLinks implements DataLinks {
     const { waiting, connection } = link;
     link.waiting = [];
     if (waiting.length === 0 || connection === undefined || link.remote === undefined) return;
-    connection.send(framed(waiting), waiting);
+    connection.send(framed(waiting, this.parts.clusterVersion() >= TURNS_CLUSTER_VERSION), waiting);
   }
 }
 
-function framed(messages: readonly DataMessage[]): Uint8Array {
+function framed(messages: readonly DataMessage[], joinsPartitions = false): Uint8Array {
   const writer = new ByteWriter();
-  for (const message of messages) writeDataMessage(writer, message);
+  writeTurn(writer, messages, joinsPartitions);
   return writer.finish();
 }

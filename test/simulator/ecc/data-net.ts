@@ -97,6 +97,10 @@ export class DataNet {
   /** A message that was handed over has to be the same when it arrives. */
   expectUnchanged(sent: Uint8Array, now: Uint8Array, from: GroupMember): void {
     const isSame = sent.length === now.length && sent.every((byte, i) => byte === now[i]);
-    if (!isSame) this.parts.fail('bytes that were handed over do not change', `a message of ${from.nodeId}`);
+    if (!isSame)
+      this.parts.fail(
+        'I33: what is read is what was handed over, which does not change',
+        `a message of ${from.nodeId}`,
+      );
   }
 }

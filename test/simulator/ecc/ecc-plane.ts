@@ -3,7 +3,7 @@ import type { Checkpoints } from '../../../src/actors/ecc/disk/checkpoints.js';
 import type { ClusterMap } from '../../../src/cluster/cluster-map.js';
 import type { Persist } from '../../../src/cluster/members.js';
 import type { MemoryDisk } from '../../support/memory-disk.js';
-import { diskRulesOf } from './power-cuts.js';
+import { checkTrimming, diskRulesOf } from './power-cuts.js';
 import type { Holdable } from '../../../src/actors/ecc/partition/near-holds.js';
 import { NULL_METRICS } from '../../../src/base/metrics.js';
 import { leasePublisher, leaseReader, newLeaseMemory } from '../../../src/actors/control/lease-memory.js';
@@ -174,6 +174,7 @@ export class EccSimPlane implements SimPlane {
       cluster: world.name,
       address: speaker.dataAddress,
       self: { ...self, ...ecc.code, clusterId: parts.clusterId },
+      clusterVersion: () => this.side.currentView?.clusterVersion ?? 0,
       handler: this.side,
       prng: prng.fork(),
       onDelivery: (from, messages) => {
@@ -183,6 +184,7 @@ export class EccSimPlane implements SimPlane {
     });
     assert(this.side.checkpoints !== undefined, 'it has a disk');
     this.checkpoints = this.side.checkpoints;
+    values.onRemovingJournal = (file) => checkTrimming(world, host, this.checkpoints, file);
     if (journal !== undefined) this.checkpoints.continueFrom(journal);
     this.side.start(this.links);
     this.checkpoints.open();

@@ -2,10 +2,12 @@
  * Runs in which nodes keep journals: the setting changes, disks fill, and the power of more than m machines is cut. What is checked then
  * (docs/replication.md):
  *
- * - I31: whenever a member ends, a disk that calls its life whole has all that is committed; and nobody comes in sync without being on his disk.
+ * - I31: whenever a member ends, a disk that calls its life whole has all that is committed; nobody comes in sync without being on his disk;
+ *   and no file of a journal goes that an image needs.
  * - I32: only what too few members are left of is undone, never what was called durable, and no version is given twice. To the history, what was
  *   answered from the first entry on that is undone has an unknown outcome.
  */
+import type { Checkpoints } from '../../../src/actors/ecc/disk/checkpoints.js';
 import type { DiskRules } from '../../../src/actors/ecc/disk/value-disk.js';
 import {
   type Group,
@@ -250,5 +252,14 @@ export class PowerCuts {
       disk.isFull = false;
       over();
     });
+  }
+}
+
+/** I31 b. A power cut would show it only in the moment before the next image has its name. A journal that is given up goes as a whole. */
+export function checkTrimming(world: World, host: string, checkpoints: Checkpoints, file: number): void {
+  if (checkpoints['state'] !== 'open') return;
+  for (const { id, firstFile = Infinity } of checkpoints['groups'].values()) {
+    if (firstFile > file) continue;
+    world.invariants.fail('I31: entries stay until an image has them', `${host}: file ${file}, group ${id}`);
   }
 }

@@ -35,6 +35,20 @@ export const ECC_MUTATIONS = [
     put: 'this.acknowledge(from, log.vouchedIndex);',
   },
   {
+    name: 'answers-of-a-turn-share-an-index',
+    breaks: 'I33: each part of an answer has the index of its own partition',
+    file: 'src/replication/turn-codec.ts',
+    find: 'else writeAnswer(writer, message);',
+    put: `else writeAnswer(writer, { ...message, index: messages[at + partsLeft].index });`,
+  },
+  {
+    name: 'answers-of-a-turn-share-an-epoch',
+    breaks: 'I33: each part of an answer has the epoch of its own partition',
+    file: 'src/replication/turn-codec.ts',
+    find: 'else writeAnswer(writer, message);',
+    put: `else writeAnswer(writer, { ...message, epoch: messages[at + partsLeft].epoch });`,
+  },
+  {
     name: 'flush-unknown-to-the-next-primary',
     world: 'group',
     breaks: 'I23: what a flush has ended stays gone, whoever leads',

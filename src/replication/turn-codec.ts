@@ -1,0 +1,165 @@
+/**
+ * What a node says to a peer in a turn, as bytes. From cluster version 6 on its Appends are one message for all partitions, and so are its answers (I33).
+ *
+ *   turn    := count (message | appends | answers)...      (count: of messages of message-codec.ts, and of parts)
+ *   appends := 27 parts (marks group position epoch prevIndex commitIndex [rare] [durableIndex] entries ([epoch] bytes)...)...
+ *   answers := 28 parts (marks group position epoch index appliedIndex [rare] [flushedIndex] [freeBytes])...
+ *
+ * A part is read as the Append or the answer that it would be alone. Marks say which of the fields in brackets it has: of a log that flows, few.
+ */
+import { assert } from '../base/assert.js';
+import { type ByteReader, MalformedBytes } from '../base/byte-reader.js';
+import type { ByteWriter } from '../base/byte-writer.js';
+import { LIMITS } from '../base/limits.js';
+import { readDataMessage, readPressure, readStatus, STATUSES, writeDataMessage } from './message-codec.js';
+import type { Append, AppendReply, DataMessage, LogEntry } from './messages.js';
+import { PRESSURES } from './node-memory.js';
+import { readBelow, readIndexAfter } from './transfer-codec.js';
+
+/** Kinds beside those of message-codec.ts. */
+const APPENDS = 27;
+const ANSWERS = 28;
+
+/** Of an Append: joinIndex, askedBytes, prevEpoch and the epochs of its entries. Of an answer: joinIndex, status and pressure. */
+const RARE = 1;
+const WITH_DISK = 2;
+/** Of an answer: from a node with a cap, which grants only so much. */
+const LIMITED = 4;
+
+/** @param joinsPartitions every node of the cluster reads `appends` and `answers` */
+export function writeTurn(writer: ByteWriter, messages: readonly DataMessage[], joinsPartitions: boolean): void {
+  writer.varint(messages.length);
+  let partsLeft = 0;
+  for (let at = 0; at < messages.length; at++) {
+    const message = messages[at] as DataMessage;
+    if (!joinsPartitions || (message.type !== 'append' && message.type !== 'append-reply')) {
+      writeDataMessage(writer, message);
+      continue;
+    }
+    if (partsLeft === 0) {
+      // Nothing overtakes: a learner's stream has other messages between its Appends.
+      while (messages[at + partsLeft]?.type === message.type) partsLeft++;
+      writer.uint8(message.type === 'append' ? APPENDS : ANSWERS).varint(partsLeft);
+    }
+    partsLeft--;
+    if (message.type === 'append') writeAppend(writer, message);
+    else writeAnswer(writer, message);
+  }
+}
+
+/** Of either form. Byte strings of the messages are views of what `reader` reads from. Throws MalformedBytes. */
+export function readTurn(reader: ByteReader): DataMessage[] {
+  const count = reader.varint();
+  const messages: DataMessage[] = [];
+  while (messages.length < count) {
+    const kind = reader.peek();
+    if (kind !== APPENDS && kind !== ANSWERS) {
+      messages.push(readDataMessage(reader));
+      continue;
+    }
+    reader.uint8();
+    for (let left = readBelow(reader, count - messages.length + 1, 'number of parts'); left > 0; left--) {
+      messages.push(kind === APPENDS ? readAppend(reader) : readAnswer(reader));
+    }
+  }
+  return messages;
+}
+
+function writeAppend(writer: ByteWriter, append: Append): void {
+  const { epoch, prevIndex, entries, durableIndex } = append;
+  let isRare = append.joinIndex > 0 || append.askedBytes > 0 || append.prevEpoch !== epoch;
+  for (const entry of entries) isRare ||= entry.epoch !== epoch;
+  writer.uint8((isRare ? RARE : 0) | (durableIndex === undefined ? 0 : WITH_DISK));
+  writer.varint(append.group).varint(append.position).varint(epoch).varint(prevIndex).varint(append.commitIndex);
+  if (isRare) writer.varint(append.joinIndex).varint(append.askedBytes).varint(append.prevEpoch);
+  if (durableIndex !== undefined) writer.varint(durableIndex);
+  writer.varint(entries.length);
+  let index = prevIndex;
+  for (const entry of entries) {
+    assert(entry.index === ++index, 'entries of an Append follow one another');
+    if (isRare) writer.varint(entry.epoch);
+    writer.lengthAndBytes(entry.bytes);
+  }
+}
+
+function readAppend(reader: ByteReader): Append {
+  const marks = readMarks(reader, RARE | WITH_DISK);
+  const isRare = (marks & RARE) !== 0;
+  const group = reader.varint();
+  const position = readBelow(reader, LIMITS.maxDataPositions, 'data position');
+  const epoch = reader.varint();
+  const prevIndex = reader.varint();
+  const commitIndex = reader.varint();
+  const joinIndex = isRare ? reader.varint() : 0;
+  const askedBytes = isRare ? reader.varint() : 0;
+  const prevEpoch = isRare ? reader.varint() : epoch;
+  const durableIndex = (marks & WITH_DISK) === 0 ? undefined : reader.varint();
+  const entries: LogEntry[] = [];
+  for (let left = reader.varint(); left > 0; left--) {
+    const index = readIndexAfter(prevIndex, entries.length);
+    entries.push({ index, epoch: isRare ? reader.varint() : epoch, bytes: reader.lengthAndBytes() });
+  }
+  return {
+    type: 'append',
+    group,
+    position,
+    epoch,
+    joinIndex,
+    prevIndex,
+    prevEpoch,
+    commitIndex,
+    entries,
+    askedBytes,
+    durableIndex,
+  };
+}
+
+function writeAnswer(writer: ByteWriter, answer: AppendReply): void {
+  const { joinIndex, status, pressure, flushedIndex, freeBytes } = answer;
+  const isRare = joinIndex > 0 || status !== 'matched' || pressure !== 'none';
+  const isLimited = freeBytes !== Number.MAX_SAFE_INTEGER;
+  writer.uint8((isRare ? RARE : 0) | (flushedIndex === undefined ? 0 : WITH_DISK) | (isLimited ? LIMITED : 0));
+  writer
+    .varint(answer.group)
+    .varint(answer.position)
+    .varint(answer.epoch)
+    .varint(answer.index)
+    .varint(answer.appliedIndex);
+  if (isRare) writer.varint(joinIndex).uint8(STATUSES.indexOf(status)).uint8(PRESSURES.indexOf(pressure));
+  if (flushedIndex !== undefined) writer.varint(flushedIndex);
+  if (isLimited) writer.varint(freeBytes);
+}
+
+function readAnswer(reader: ByteReader): AppendReply {
+  const marks = readMarks(reader, RARE | WITH_DISK | LIMITED);
+  const isRare = (marks & RARE) !== 0;
+  const group = reader.varint();
+  const position = readBelow(reader, LIMITS.maxDataPositions, 'data position');
+  const epoch = reader.varint();
+  const index = reader.varint();
+  const appliedIndex = reader.varint();
+  const joinIndex = isRare ? reader.varint() : 0;
+  const status = isRare ? readStatus(reader) : 'matched';
+  const pressure = isRare ? readPressure(reader) : 'none';
+  const flushedIndex = (marks & WITH_DISK) === 0 ? undefined : reader.varint();
+  const freeBytes = (marks & LIMITED) === 0 ? Number.MAX_SAFE_INTEGER : reader.varint();
+  return {
+    type: 'append-reply',
+    group,
+    position,
+    status,
+    epoch,
+    joinIndex,
+    index,
+    appliedIndex,
+    freeBytes,
+    pressure,
+    flushedIndex,
+  };
+}
+
+function readMarks(reader: ByteReader, known: number): number {
+  const marks = reader.uint8();
+  if ((marks & ~known) !== 0) throw new MalformedBytes('a part of a message with unknown marks');
+  return marks;
+}
