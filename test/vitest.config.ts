@@ -19,6 +19,9 @@ export default defineConfig({
     pool: 'forks',
     // A worker goes through many files: to load the sources anew for each would take longer than most of the tests.
     isolate: false,
+    // Tests make much garbage, and the processors have other work than to help with it.
+    execArgv: ['--min-semi-space-size=32', '--max-semi-space-size=32', '--single-threaded-gc'],
+    setupFiles: ['test/support/equal-bytes.ts'],
     include: ['test/**/*.test.ts'],
     // test/release/vitest.config.ts has these.
     exclude: ['test/release/**', ...(TRIES_ALL ? [] : LONG)],

@@ -46,7 +46,7 @@ eccScene(
 
     expect(await getText(scene.client(paused), 'colour')).toBe('blue');
     await untilRedundant(scene, others[0]);
-    expect(await contention.settle()).toBeGreaterThan(100);
+    await contention.settle(100);
     await load.settle(scene.client());
   },
 );

@@ -6,8 +6,8 @@ export default defineConfig({
   test: {
     include: ['test/release/**/*.test.ts'],
     pool: 'forks',
-    // As in ../vitest.config.ts.
-    maxWorkers: 3,
+    // Clusters of up to five nodes, and compilers: two processors bear no more.
+    maxWorkers: 2,
     isolate: false,
     testTimeout: 1_200_000,
     hookTimeout: 600_000,

@@ -4,18 +4,14 @@ import { describeFailure } from './describe.js';
 import { run } from './run.js';
 
 /** The first of those that many-seeds.test.ts goes through. */
-const SEEDS = 25;
-const SEEDS_PER_TEST = 25;
-const FIRST_SEEDS = Array.from({ length: SEEDS / SEEDS_PER_TEST }, (_, i) => 1 + i * SEEDS_PER_TEST);
-test.skipIf(TRIES_ALL).each(FIRST_SEEDS)(
-  `a simulated cluster keeps its promises under ${SEEDS_PER_TEST} seeds from %i`,
-  async (firstSeed) => {
-    for (let seed = firstSeed; seed < firstSeed + SEEDS_PER_TEST; seed++) {
-      const report = await run(seed, 'raft');
-      expect(report.verdict.type, describeFailure(report)).toBe('passed');
-    }
-  },
-);
+const SEEDS = 12;
+
+test.skipIf(TRIES_ALL)(`a simulated cluster keeps its promises under ${SEEDS} seeds`, async () => {
+  for (let seed = 1; seed <= SEEDS; seed++) {
+    const report = await run(seed, 'raft');
+    expect(report.verdict.type, describeFailure(report)).toBe('passed');
+  }
+});
 
 describe('a run', () => {
   test.each([3, 7, 30])('is the same again for the same seed: %i', async (seed) => {

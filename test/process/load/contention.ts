@@ -6,6 +6,8 @@ import { checkLinearizability } from '../../checker/check.js';
 import { kvModel, type KvInput, type KvResult } from '../../checker/kv-model.js';
 import { HistoryRecorder } from '../../checker/recorder.js';
 import { LibraryAsker, request, versionIn } from '../../support/recorded-requests.js';
+import { until } from '../../support/until.js';
+import { rest } from './pace.js';
 
 const LANES = 6;
 const KEYS = 12;
@@ -19,6 +21,7 @@ export class Contention {
   private stopped = false;
   private readonly seed: number;
   private nextValue = 1;
+  private done = 0;
 
   /** Starts at once, on keys that no contention of another seed uses: a history begins with all of its keys missing. The clients are used in turn. */
   constructor(seed: number, first: DcacheClient, ...others: readonly DcacheClient[]) {
@@ -28,8 +31,9 @@ export class Contention {
     );
   }
 
-  /** Stops and fails unless the history is linearizable. @returns operations that were done. */
-  async settle(): Promise<number> {
+  /** Stops when so many operations are done, and fails unless the history is linearizable. @returns operations that were done. */
+  async settle(least = 0): Promise<number> {
+    await until(`${least} operations are done`, () => this.done >= least);
     this.stopped = true;
     await Promise.all(this.lanes);
     const operations = this.recorder.operations();
@@ -39,17 +43,19 @@ export class Contention {
       stuck: search.stuck,
     }));
     assert.deepEqual(failures, []);
-    return operations.filter(({ outcome }) => outcome.type === 'done').length;
+    return this.done;
   }
 
   private async work(name: string, client: LibraryAsker, prng: Prng): Promise<void> {
     const { recorder } = this;
     while (!this.stopped) {
       const key = `contended ${this.seed} ${prng.below(KEYS)}`;
+      const askedAtMs = performance.now();
       const outcome = await request({ name, client, recorder }, key, this.draw(prng, key));
+      if (outcome.type === 'done') this.done++;
       const version = outcome.type === 'done' ? versionIn(outcome.result) : undefined;
       if (version !== undefined) this.versions.set(key, version);
-      await new Promise((resolve) => setTimeout(resolve, prng.below(MAX_PAUSE_MS)));
+      await rest(prng.below(MAX_PAUSE_MS), askedAtMs);
     }
   }
 

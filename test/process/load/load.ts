@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { asDcacheError } from '../../../src/base/errors.js';
 import { until } from '../../support/until.js';
 import { Ledger, valueOf } from './ledger.js';
+import { rest } from './pace.js';
 
 const WRITERS = 8;
 const READERS = 4;
@@ -20,7 +21,7 @@ export class Load {
   readonly ledger = new Ledger();
   /** Requests that failed, as code and outcome, in the order in which they did. */
   readonly failures: string[] = [];
-  /** Between two requests of a lane, ms. As fast as it goes would leave the nodes little of a small machine. */
+  /** Between two requests of a lane, at least, ms. As fast as it goes would leave the nodes little of a small machine. */
   pauseMs = 12;
   /** The present key of every place that a writer goes round; after an unknown outcome the place gets another one. */
   private readonly keys: string[];
@@ -75,6 +76,7 @@ export class Load {
         this.keys[place] = `key ${place}, after write ${i}`;
         continue;
       }
+      const askedAtMs = performance.now();
       try {
         await client.set(key, valueOf(key, number));
         this.ledger.onAcknowledged(key, number);
@@ -83,7 +85,7 @@ export class Load {
         else this.ledger.onRefused(key, number);
         await pause(PAUSE_MS);
       }
-      if (this.pauseMs > 0) await pause(this.pauseMs);
+      if (this.pauseMs > 0) await rest(this.pauseMs, askedAtMs);
     }
   }
 
@@ -91,13 +93,14 @@ export class Load {
     for (let i = lane; !this.stopped; i++) {
       const key = this.keyAt((i * 7) % this.keys.length);
       const onValue = this.ledger.read(key);
+      const askedAtMs = performance.now();
       try {
         onValue(await client.get(key));
       } catch (error) {
         this.fail(error);
         await pause(PAUSE_MS);
       }
-      if (this.pauseMs > 0) await pause(this.pauseMs);
+      if (this.pauseMs > 0) await rest(this.pauseMs, askedAtMs);
     }
   }
 

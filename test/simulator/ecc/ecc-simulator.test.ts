@@ -3,17 +3,12 @@ import { TRIES_ALL } from '../../support/effort.js';
 import { describeFailure } from '../describe.js';
 import { run } from '../run.js';
 
-/** The first of those that many-seeds.test.ts goes through. */
-const SEEDS = 4;
-const SEEDS_PER_TEST = 4;
-const FIRST_SEEDS = Array.from({ length: SEEDS / SEEDS_PER_TEST }, (_, i) => 1 + i * SEEDS_PER_TEST);
-test.skipIf(TRIES_ALL).each(FIRST_SEEDS)(
-  `a simulated cluster of ecc mode keeps its promises under ${SEEDS_PER_TEST} seeds from %i`,
-  async (firstSeed) => {
-    for (let seed = firstSeed; seed < firstSeed + SEEDS_PER_TEST; seed++) {
-      const report = await run(seed, 'ecc');
-      expect(report.verdict.type, describeFailure(report)).toBe('passed');
-    }
+// The first of those that many-seeds.test.ts goes through.
+test.skipIf(TRIES_ALL).each([1, 2])(
+  'a simulated cluster of ecc mode keeps its promises under seed %i',
+  async (seed) => {
+    const report = await run(seed, 'ecc');
+    expect(report.verdict.type, describeFailure(report)).toBe('passed');
   },
 );
 
@@ -29,6 +24,7 @@ test.runIf(TRIES_ALL)(
 test('a run of ecc mode is the same again for the same seed', async () => {
   const first = await run(5, 'ecc');
   const second = await run(5, 'ecc');
+  expect(first.verdict.type, describeFailure(first)).toBe('passed');
   expect(second.traceHash).toBe(first.traceHash);
   expect(second.history).toEqual(first.history);
 });
