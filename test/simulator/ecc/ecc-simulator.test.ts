@@ -21,6 +21,11 @@ test.runIf(TRIES_ALL)(
   },
 );
 
+test.runIf(TRIES_ALL)('whose turn still hangs when all is healed may be passed over (I24)', async () => {
+  const report = await run(406, 'ecc');
+  expect(report.verdict.type, describeFailure(report)).toBe('passed');
+});
+
 test('a run of ecc mode is the same again for the same seed', async () => {
   const first = await run(5, 'ecc');
   const second = await run(5, 'ecc');

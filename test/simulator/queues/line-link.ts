@@ -6,7 +6,7 @@ import { Hop } from '../hop.js';
 import type { Network } from '../network.js';
 import type { VirtualTime } from '../virtual-time.js';
 
-const MAX_DELAY_MS = 10;
+export const MAX_DELAY_MS = 10;
 const MAX_NOTICE_MS = 500;
 
 export interface LineLinkParts {

@@ -16,7 +16,7 @@ import { HistoryRecorder } from '../../checker/recorder.js';
 import { pause } from '../administrator.js';
 import type { Life } from '../life.js';
 import type { World } from '../world.js';
-import { LineLink } from './line-link.js';
+import { LineLink, MAX_DELAY_MS } from './line-link.js';
 import { type QueueInput, queueModel, type QueueResult } from './queue-model.js';
 import { QUEUE, QueueNode } from './queue-node.js';
 
@@ -29,6 +29,8 @@ interface Waiting {
   readonly client: string;
   readonly node: QueueNode;
   readonly sinceMs: number;
+  /** When he has last found nothing; Infinity while he has his turn, which a request that hangs may keep for seconds. */
+  readonly turnOverMs: number;
 }
 
 export class QueueClients {
@@ -109,7 +111,8 @@ export class QueueClients {
     const [count, beganMs] = [waiting.size, world.time.nowMs];
     // Those who began in the same moment may be served in any order.
     const oldest = [...waiting].filter(({ sinceMs }) => sinceMs === first.sinceMs);
-    let isCalm = this.areAllInLine();
+    // Who is late with his turn is passed over, with all of his node, until the line has heard of him.
+    let isCalm = this.areAllInLine() && [...waiting].every(({ turnOverMs }) => turnOverMs + MAX_DELAY_MS < beganMs);
     const forget = [...waiting].map(({ node }) => node.life.topology.listen(() => (isCalm = false)));
     await this.push('the last', first.node);
     await this.untilTaken();
@@ -169,12 +172,18 @@ export class QueueClients {
       if (popped instanceof DcacheError) return popped.outcome === 'unknown' ? { result: false } : 'unsure';
       return popped === null ? 'nothing' : { result: true };
     };
-    const waiting = { client, node, sinceMs: 0 };
+    const waiting = { client, node, sinceMs: 0, turnOverMs: 0 };
+    const takeTurn = async (): Promise<Finding<boolean>> => {
+      waiting.turnOverMs = Infinity;
+      const found = await take();
+      if (found !== 'unsure') waiting.turnOverMs = this.world.time.nowMs;
+      return found;
+    };
     const leader = (): string => leaderOfKey(node.life.topology.current, QUEUE);
     const before = leader();
     const isServed = await node.run(() => {
       waiting.sinceMs = this.world.time.nowMs;
-      const wait = node.waits.begin({ keys: [QUEUE], kind: 'list', sinceMs: waiting.sinceMs, take });
+      const wait = node.waits.begin({ keys: [QUEUE], kind: 'list', sinceMs: waiting.sinceMs, take: takeTurn });
       this.waiting.add(waiting);
       if (this.prng.chance(1, 4)) {
         node.thread.after(this.prng.between(1, MAX_THINK_MS), () => {
