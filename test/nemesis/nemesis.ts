@@ -22,6 +22,8 @@ const LOOK_MS = 1_000;
 const LOOK_WHILE_CLEAR_MS = 3_000;
 /** How long a fault waits for others to be over; then the next one is drawn. */
 const PATIENCE_MS = 4_000;
+/** By how much a round may be longer for its first fault, unless it is the last moment of a run. */
+const FIRST_FAULT_MS = 120_000;
 /** A node that is asked to stop gives up handing over after 10 s, and may be alone on a busy machine. */
 const STOP_BOUND_MS = 60_000;
 const RESTART_WAIT = '90s';
@@ -72,16 +74,20 @@ export class Nemesis {
     const failures: unknown[] = [];
     const done: Promise<void>[] = [];
     const prng = new Prng(seed);
+    const beganMs = performance.now();
     const watch = setInterval(() => {
       this.watch().catch((error: unknown) => failures.push(error));
     }, WATCH_MS);
     try {
-      while (performance.now() < untilMs && failures.length === 0) {
+      // Nodes that a busy machine has taken away may leave no room for a fault in all that time.
+      const endMs = (): number =>
+        untilMs + (done.length === 0 && untilMs - beganMs >= PATIENCE_MS ? FIRST_FAULT_MS : 0);
+      while (performance.now() < endMs() && failures.length === 0) {
         // Drawn whole, whatever becomes of it, so that what follows is the same again.
         const ofStrike = prng.fork();
         await pause(ofStrike.below(maxGapMs));
         const fault = drawFault(ofStrike, kinds, { nodes: this.nodes, suffering: this.budget.suffering });
-        const charges = await this.afford(fault, Math.min(untilMs, performance.now() + PATIENCE_MS));
+        const charges = await this.afford(fault, Math.min(endMs(), performance.now() + PATIENCE_MS));
         if (charges === undefined) continue;
         done.push(this.carryOut(fault, charges, ofStrike).catch((error: unknown) => void failures.push(error)));
       }

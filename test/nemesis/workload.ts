@@ -3,6 +3,7 @@ import type { Prng } from '../../src/base/prng.js';
 import type { KvCondition, KvInput } from '../checker/kv-model.js';
 import { request, versionIn, type Asker, type KvRecorder } from '../support/recorded-requests.js';
 import { sizedValue } from '../support/sized-values.js';
+import { until } from '../support/until.js';
 
 export interface WorkloadParameters {
   readonly lanes: number;
@@ -69,6 +70,7 @@ export class Workload {
   private readonly lanes: Promise<void>[];
   private lastDoneMs = performance.now();
   private nextValue = 1;
+  private done = 0;
   private stopped = false;
 
   /** Starts at once; the clients are used in turn. */
@@ -85,6 +87,11 @@ export class Workload {
   /** How long ago the last request was done, ms. */
   stallMs(): number {
     return performance.now() - this.lastDoneMs;
+  }
+
+  /** Resolves when so many requests are done, or no more are sent. */
+  async untilDone(count: number): Promise<void> {
+    await until(`${count} requests are done`, () => this.stopped || this.done >= count);
   }
 
   /** No more requests. @returns whether all that were under way have ended as they must. */
@@ -140,6 +147,7 @@ export class Workload {
     }
     this.longestStallMs = Math.max(this.longestStallMs, this.stallMs());
     this.lastDoneMs = performance.now();
+    this.done++;
     const version = versionIn(outcome.result);
     if (version !== undefined && version > 0) this.versions.set(key, version);
     return true;
