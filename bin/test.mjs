@@ -2,7 +2,7 @@
  * `npm test`: the build and the static checks, two at a time, then the tests; ends at the first failure, and the last lines say what failed and how to
  * run only that.
  *
- *     npm test                                  what has to hold at every change, in about three minutes on two processors
+ *     npm test                                  what has to hold at every change, in less than four minutes on two processors
  *     npm test -- --all                         every file, seed and scene, and this build beside earlier releases: what CI runs
  *     npm test -- --only lint,types             some steps
  *     npm test -- --only tests test/raft        some tests, with all their seeds; what follows goes to vitest
@@ -142,7 +142,7 @@ await runMain(async (args) => {
   requireSupportedNode();
   await ensureDependencies();
   if (chosen.includes('tests') && vitestArgs.length === 0) {
-    say(`Checks, then tests: about ${all ? '35' : '3'} minutes on two processors.`);
+    say(`Checks, then tests: about ${all ? '30' : '4'} minutes on two processors.`);
   }
   const steps = Object.entries(STATIC_STEPS).filter(([name]) => name === 'build' || chosen.includes(name));
   await runInLanes(steps.map(([name, step]) => [name, () => step(all)]));
