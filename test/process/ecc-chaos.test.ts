@@ -38,7 +38,7 @@ eccScene('two nodes at a time fail in every way, again and again, and no acknowl
     ),
   ).toEqual(entries.map(([, value]) => value));
   await load.settle(scene.client());
-  expect(load.acknowledged).toBeGreaterThanOrEqual(200 * ROUNDS);
+  expect(load.acknowledged).toBeGreaterThan(200 * ROUNDS);
 });
 
 function drawTwo(scene: Scene, prng: Prng): string[] {

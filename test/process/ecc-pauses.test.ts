@@ -46,7 +46,7 @@ eccScene(
 
     expect(await getText(scene.client(paused), 'colour')).toBe('blue');
     await untilRedundant(scene, others[0]);
-    await contention.settle(100);
+    await contention.settle(101);
     await load.settle(scene.client());
   },
 );

@@ -64,6 +64,6 @@ eccScene('when a node dies that leads Raft and partitions, one order explains wh
   await scene.start(leader);
   await untilRedundant(scene, others[0]);
   await load.untilWritten(500);
-  await contention.settle(500);
+  await contention.settle(501);
   await load.settle(scene.client());
 });
