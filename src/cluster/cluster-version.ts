@@ -32,6 +32,13 @@ export const CLUSTER_VERSIONS = [
       'databases 1 to 15 of Redis clients; sets, sorted sets, lists and streams; collections of any size, which end and are renamed by their heads; scripts in batches, and in turns; lines of clients that wait, and keys that they track; which events of keys are published; channels of users; plain links between control threads; lives that go on from a disk',
   },
   { version: 6, release: '0.3.0', switchesOn: 'one Append a peer and turn for all partitions, and one answer' },
+  {
+    version: 7,
+    release: '0.4.0',
+    switchesOn: [
+      'shutdown images that stay valid after a handover',
+    ].join('; '),
+  },
 ] as const satisfies readonly ClusterVersion[];
 
 export interface ClusterVersion {
@@ -62,6 +69,8 @@ export const CHANNELS_CLUSTER_VERSION = 5;
 export const RESUME_CLUSTER_VERSION = 5;
 /** From here on Appends for several partitions are one message, and so are their answers (replication/turn-codec.ts). */
 export const TURNS_CLUSTER_VERSION = 6;
+/** From here on the image of a node that has handed over stays valid until its group is written to. */
+export const DEPARTURE_CLUSTER_VERSION = 7;
 export const NEWEST_CLUSTER_VERSION: number = Math.max(...CLUSTER_VERSIONS.map(({ version }) => version));
 
 export function releaseOf(clusterVersion: number): string {
