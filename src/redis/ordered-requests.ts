@@ -5,11 +5,9 @@
 import { PendingRequest } from '../actors/data/pending-request.js';
 import type { RpcServer } from '../actors/rpc-server.js';
 import type { DcacheError } from '../base/errors.js';
-import { isWrite, type KvRequest } from '../store/requests.js';
+import { isWrite, type KeyRequest, type KvRequest } from '../store/requests.js';
 import type { Visitor } from '../service/access.js';
 import type { Ask, KvAnswer } from '../service/ask.js';
-
-type KeyedRequest = Extract<KvRequest, { readonly key: Uint8Array }>;
 
 /** A request that has its turn with its key. */
 export abstract class InOrder extends PendingRequest {
@@ -60,6 +58,8 @@ class Awaited extends InOrder {
 
 /** In place of the hash of a key. */
 const ALL_KEYS = -1;
+/** A request with more distinct keys waits for all earlier requests instead, because KeyOrder searches its keys linearly. */
+const MAX_ORDERED_KEYS = 256;
 
 export class OrderedRequests {
   private readonly service: RpcServer;
@@ -73,8 +73,8 @@ export class OrderedRequests {
     this.visitor = visitor;
   }
 
-  /** @param caller asks for this alone */
-  ask(request: KeyedRequest, caller: InOrder): void {
+  /** Orders a request that names one key. @param caller asks for this alone */
+  ask(request: KeyRequest, caller: InOrder): void {
     const { service, visitor, order } = this;
     const hash = keyHash(request.key);
     if (this.gatherings.size > 0) this.endGathering(hash);
@@ -90,20 +90,30 @@ export class OrderedRequests {
     else order.enter(hash, touch, () => service.askPatiently(visitor, request, caller));
   }
 
-  /** Rejects with a DcacheError. */
+  /** Orders a request by every key that it names, including the watched keys of a transaction. Rejects with a DcacheError. */
   execute(request: KvRequest): Promise<KvAnswer> {
     if (!('key' in request)) return this.alone((ask) => ask(request));
+    if (request.type === 'transaction') {
+      const keys = [...request.unchanged, ...request.requests].map(({ key }) => key);
+      return this.changeAll(keys, (ask) => ask(request));
+    }
     return new Promise((resolve, reject) => this.ask(request, new Awaited(resolve, reject)));
   }
 
   /** Several requests for one key as if they were one write. */
   change<Result>(key: Uint8Array, work: (ask: Ask) => Promise<Result>): Promise<Result> {
-    const hash = keyHash(key);
-    this.endGathering(hash);
+    return this.changeAll([key], work);
+  }
+
+  /** Runs `work` as one write to all of `keys`. Requests for other keys neither wait for it nor delay it. */
+  private changeAll<Result>(keys: readonly Uint8Array[], work: (ask: Ask) => Promise<Result>): Promise<Result> {
+    const hashes = new Set(keys.map(keyHash));
+    if (hashes.size === 0 || hashes.size > MAX_ORDERED_KEYS) return this.alone(work);
+    for (const hash of hashes) this.endGathering(hash);
     return new Promise((resolve, reject) => {
-      this.order.enter(hash, 'writes', () => {
+      this.order.enterAll(hashes, () => {
         work(this.askAtOnce)
-          .finally(() => this.order.over(hash, 'writes', false))
+          .finally(() => this.order.allOver(hashes))
           .then(resolve, reject);
       });
     });
@@ -209,6 +219,22 @@ export class KeyOrder {
     if (this.goesAlone || this.gate.length > 0) {
       this.gate.push({ isAlone: false, begin: () => this.join(hash, touch, begin) });
     } else this.join(hash, touch, begin);
+  }
+
+  /**
+   * Queues one write for several keys and calls `begin` when it is first for each of them; `allOver` must follow. The write joins all
+   * queues in one step, so any two writes have the same order in every queue that they share and cannot deadlock.
+   */
+  enterAll(hashes: ReadonlySet<number>, begin: () => void): void {
+    let missing = hashes.size;
+    const onGranted = (): void => {
+      if (--missing === 0) begin();
+    };
+    for (const hash of hashes) this.enter(hash, 'writes', onGranted);
+  }
+
+  allOver(hashes: ReadonlySet<number>): void {
+    for (const hash of hashes) this.over(hash, 'writes', false);
   }
 
   /** The write that began last on that key is placed. */

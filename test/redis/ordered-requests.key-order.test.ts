@@ -5,11 +5,13 @@ import { KeyOrder, type Touch } from '../../src/redis/ordered-requests.js';
 
 interface Work {
   readonly id: number;
-  /** Undefined: all keys. */
-  readonly key: number | undefined;
+  /** Undefined: all keys. A set: one write to several keys. */
+  readonly key: number | Set<number> | undefined;
   readonly touch: Touch;
   state: 'waits' | 'begun' | 'placed' | 'over';
 }
+
+const keysOf = ({ key }: Work): readonly number[] => (typeof key === 'number' ? [key] : [...(key ?? [])]);
 
 /** Begins work in an order and ends it in another, and notes what went on. */
 class Connection {
@@ -19,7 +21,7 @@ class Connection {
   private readonly order = new KeyOrder();
 
   /** @param placedAtOnce before `begin` returns, as a primary on the same node does */
-  enter(key: number | undefined, touch: Touch, placedAtOnce = false): Work {
+  enter(key: Work['key'], touch: Touch, placedAtOnce = false): Work {
     const work: Work = { id: this.works.length, key, touch, state: 'waits' };
     this.works.push(work);
     const begin = (): void => {
@@ -29,12 +31,13 @@ class Connection {
       if (placedAtOnce) this.place(work);
     };
     if (key === undefined) this.order.enterAlone(begin);
+    else if (key instanceof Set) this.order.enterAll(key, begin);
     else this.order.enter(key, touch, begin);
     return work;
   }
 
   place(work: Work): void {
-    if (work.key === undefined || work.touch !== 'writes' || work.state !== 'begun') return;
+    if (typeof work.key !== 'number' || work.touch !== 'writes' || work.state !== 'begun') return;
     work.state = 'placed';
     this.order.placed(work.key);
   }
@@ -44,6 +47,7 @@ class Connection {
     const wasPlaced = work.state === 'placed';
     work.state = 'over';
     if (work.key === undefined) this.order.aloneOver();
+    else if (work.key instanceof Set) this.order.allOver(work.key);
     else this.order.over(work.key, work.touch, wasPlaced);
   }
 
@@ -53,7 +57,7 @@ class Connection {
       const isUnderWay = before.state === 'waits' || before.state === 'begun';
       const concernsAll = work.key === undefined || before.key === undefined;
       if (concernsAll && before.state !== 'over') this.report(work, before);
-      if (work.key !== before.key || !isUnderWay) continue;
+      if (!keysOf(work).some((key) => keysOf(before).includes(key)) || !isUnderWay) continue;
       const readsTogether = work.touch === 'reads' && before.touch === 'reads' && before.state === 'begun';
       if (!readsTogether) this.report(work, before);
     }
@@ -66,12 +70,14 @@ class Connection {
 
 const someStep = fc.oneof(
   { weight: 6, arbitrary: fc.record({ does: fc.constantFrom('reads', 'writes', 'writesAtOnce'), key: fc.nat(2) }) },
+  { weight: 3, arbitrary: fc.record({ does: fc.constant('writesSeveral'), key: fc.nat(8) }) },
   { weight: 1, arbitrary: fc.record({ does: fc.constant('alone'), key: fc.constant(0) }) },
   { weight: 8, arbitrary: fc.record({ does: fc.constantFrom('place', 'end'), key: fc.nat() }) },
 );
 
 function play(connection: Connection, { does, key }: { does: string; key: number }): void {
   if (does === 'alone') return void connection.enter(undefined, 'writes');
+  if (does === 'writesSeveral') return void connection.enter(new Set([key % 3, Math.floor(key / 3)]), 'writes');
   if (does === 'reads') return void connection.enter(key, 'reads');
   if (does === 'writes' || does === 'writesAtOnce') {
     return void connection.enter(key, 'writes', does === 'writesAtOnce');
@@ -107,6 +113,14 @@ describe('does not wait without need', () => {
     connection.enter(1, 'writes');
     connection.enter(2, 'writes');
     expect(states(connection)).toEqual(['begun', 'begun']);
+  });
+
+  test('for keys that a write to several keys does not name', () => {
+    const connection = new Connection();
+    connection.enter(1, 'writes');
+    connection.enter(new Set([2, 3]), 'writes');
+    connection.enter(4, 'writes');
+    expect(states(connection)).toEqual(['begun', 'begun', 'begun']);
   });
 
   test('for the answer of a write that is placed', () => {

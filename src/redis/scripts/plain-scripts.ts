@@ -35,10 +35,18 @@ export class PlainScripts {
     for (const [use, , name, end] of text.matchAll(USE)) {
       if (use === 'redis') return false;
       if (name === undefined) continue;
-      const [first, last] = this.table.get(name.toLowerCase())?.keys ?? [0, 0];
+      const command = this.table.get(name.toLowerCase());
+      if (command === undefined || mayUseUnlistedKeys(command)) return false;
+      const [first, last] = command.keys;
       // Some commands would take what follows for another key.
       if (first !== 1 || (last !== 1 && end !== ')')) return false;
     }
-    return true;
+    // Any other mention of KEYS may assign to the table or shadow it.
+    return !/\bKEYS\b/.test(text.replaceAll(USE, ''));
   }
+}
+
+/** Whether options of the command can name more keys, as in ZUNIONSTORE, MOVE or SORT with BY. */
+function mayUseUnlistedKeys({ name, findKeys, keysOf }: Command): boolean {
+  return findKeys !== undefined || keysOf !== undefined || name === 'sort_ro';
 }
