@@ -35,9 +35,7 @@ export const CLUSTER_VERSIONS = [
   {
     version: 7,
     release: '0.4.0',
-    switchesOn: [
-      'shutdown images that stay valid after a handover',
-    ].join('; '),
+    switchesOn: ['shutdown images that stay valid after a handover'].join('; '),
   },
 ] as const satisfies readonly ClusterVersion[];
 
