@@ -9,7 +9,7 @@ import type { NodeId } from '../base/ids.js';
 
 /**
  * What each version switches on. A form that is new belongs to a new version as soon as the one before has been released; readers of the old
- * form stay: those of data folders for ever, those of messages for two releases.
+ * form stay, for data directories and for messages alike, because a cluster of every release can be upgraded directly to this one.
  */
 export const CLUSTER_VERSIONS = [
   { version: 1, release: '0.1.0', switchesOn: 'the forms of the first release' },

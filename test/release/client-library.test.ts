@@ -4,8 +4,8 @@ import { describe, expect, test } from 'vitest';
 import type { DcacheClient } from '../../src/client/client.js';
 import * as thisBuild from '../../src/index.js';
 import type { ClusterShape } from '../support/process-cluster.js';
-import { withRelease } from './release-scene.js';
-import { RELEASES } from './releases.js';
+import { withRelease, type ReleaseScene } from './release-scene.js';
+import { isAtLeast, RELEASES } from './releases.js';
 
 type Library = typeof thisBuild;
 
@@ -16,7 +16,7 @@ const SHAPES: readonly ClusterShape[] = [
 const HOUR_MS = 3_600_000;
 /** Travels in pieces. */
 const LARGE = 'large '.repeat(500_000);
-/** Private ones, and what is called elsewhere: nodes of both releases refuse to publish, which is asked below. */
+/** Private ones, and what is called elsewhere: publishing and near caches depend on the release, and are tested below. */
 const NOT_ASKED = ['constructor', 'encode', 'decode', 'publish', 'subscribe', 'nearStatistics'];
 
 async function listOf<T>(items: AsyncIterable<T>): Promise<T[]> {
@@ -119,6 +119,30 @@ async function useLibrary(
   expect(Object.getOwnPropertyNames(Client.prototype).filter((name) => !called.has(name))).toEqual([]);
 }
 
+/** Nodes before release 0.3.0 have no Pub/Sub and grant no near-cache leases, so every read goes to a node. */
+async function expectNoChannelsOrNearCache({ endpoints }: ReleaseScene): Promise<void> {
+  const client = new thisBuild.DcacheClient({ endpoints, timeoutMs: 1_000, nearCache: '1mb' });
+  await expect(client.publish('news', 'text')).rejects.toMatchObject({ code: 'UNREACHABLE' });
+  await expect(client.subscribe('news', () => undefined)).rejects.toMatchObject({ code: 'UNREACHABLE' });
+  await client.set('far', 'away', { timeoutMs: 60_000 });
+  for (let i = 0; i < 20; i++) expect(await client.get('far', { timeoutMs: 60_000 })).toBe('away');
+  expect(client.nearStatistics()).toMatchObject({ hits: 0, misses: 20 });
+  await client.close();
+}
+
+async function useChannelsAndNearCache(scene: ReleaseScene): Promise<void> {
+  const client = new thisBuild.DcacheClient({ endpoints: scene.endpoints, timeoutMs: 60_000, nearCache: '1mb' });
+  const received: string[] = [];
+  await client.subscribe('news', (message) => void received.push(message));
+  await client.publish('news', 'text');
+  await scene.until('the subscriber receives the message', () => received.includes('text'));
+  for (const value of ['first', 'second']) {
+    await client.set('near', value);
+    for (let i = 0; i < 20; i++) expect(await client.get('near')).toBe(value);
+  }
+  await client.close();
+}
+
 describe.each(SHAPES)('$mode mode', (shape) => {
   test('the library of every release with nodes of this build', async () => {
     const [anyRelease] = RELEASES;
@@ -137,14 +161,7 @@ describe.each(SHAPES)('$mode mode', (shape) => {
     await withRelease(old, shape, async (scene) => {
       await scene.startAll();
       await useLibrary(thisBuild, scene.endpoints, old.release === '0.1.0' ? 'refused' : 'done');
-      const client = new thisBuild.DcacheClient({ endpoints: scene.endpoints, timeoutMs: 1_000, nearCache: '1mb' });
-      await expect(client.publish('news', 'text')).rejects.toMatchObject({ code: 'UNREACHABLE' });
-      await expect(client.subscribe('news', () => undefined)).rejects.toMatchObject({ code: 'UNREACHABLE' });
-      // They promise nothing either, so that every read asks.
-      await client.set('far', 'away', { timeoutMs: 60_000 });
-      for (let i = 0; i < 20; i++) expect(await client.get('far', { timeoutMs: 60_000 })).toBe('away');
-      expect(client.nearStatistics()).toMatchObject({ hits: 0, misses: 20 });
-      await client.close();
+      await (isAtLeast(old, '0.3.0') ? useChannelsAndNearCache(scene) : expectNoChannelsOrNearCache(scene));
     });
   });
 });

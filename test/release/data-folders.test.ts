@@ -4,10 +4,12 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import type { ClusterShape } from '../support/process-cluster.js';
-import { RELEASES } from './releases.js';
+import { RedisSocket } from '../support/redis-socket.js';
+import { isAtLeast, RELEASES } from './releases.js';
 import { withRelease, type ReleaseScene } from './release-scene.js';
 
 const RAFT_OF_THREE: ClusterShape = { mode: 'raft', nodes: 3 };
+const ECC_OF_THREE: ClusterShape = { mode: 'ecc', nodes: 3, code: { k: 2, m: 1 } };
 const HOUR_MS = 3_600_000;
 
 /** A line of `dcache kv dump`. */
@@ -125,6 +127,75 @@ describe.each(RELEASES)('of $release', (old) => {
       for (const id of scene.founders) expect(scene.node(id).stderr).toContain('state restored from a snapshot');
       expect(await scene.cli(['user', 'list', '--json'])).toEqual(users);
       expect(await scene.client().get('key')).toBe('value');
+    });
+  });
+});
+
+/** Data types and databases that release 0.3.0 has added, each as a command that writes it and one that reads it. */
+const COLLECTIONS: readonly (readonly [write: string, read: string])[] = [
+  ['HSET hash a 1 b 2', 'HMGET hash a b'],
+  ['PEXPIREAT hash 4102444800000', 'PEXPIRETIME hash'],
+  ['RPUSH list a b c', 'LRANGE list 0 -1'],
+  ['SADD set a b', 'SMISMEMBER set a b c'],
+  ['ZADD sorted 1 a 2 b', 'ZRANGE sorted 0 -1 WITHSCORES'],
+  ['XADD stream 1-1 a b', 'XRANGE stream - +'],
+  ['XGROUP CREATE stream group 0', 'XINFO GROUPS stream'],
+  ['XREADGROUP GROUP group consumer STREAMS stream >', 'XPENDING stream group'],
+  ['SELECT 3', 'SELECT 3'],
+  ['SET elsewhere value', 'GET elsewhere'],
+];
+
+/** Sends the commands on one connection, and returns their replies, none of which may be an error. */
+async function send(scene: ReleaseScene, commands: readonly string[]): Promise<string[]> {
+  const socket = await RedisSocket.open(scene.planOf('n1').redis);
+  try {
+    const replies: string[] = [];
+    for (const command of commands) replies.push(await socket.ask(...command.split(' ')));
+    expect(replies.filter((reply) => reply.startsWith('-'))).toEqual([]);
+    return replies;
+  } finally {
+    socket.close();
+  }
+}
+
+// Earlier releases have no collections, and write no values to disk in ecc mode.
+describe.each(RELEASES.filter((release) => isAtLeast(release, '0.3.0')))('of $release, with all data types', (old) => {
+  test.each([
+    { name: 'ecc nodes after a stop', shape: ECC_OF_THREE, flags: {}, signal: 'SIGTERM' },
+    {
+      name: 'ecc nodes with journals after a kill',
+      shape: ECC_OF_THREE,
+      flags: { persist: 'always' },
+      signal: 'SIGKILL',
+    },
+    {
+      name: 'raft nodes after a kill',
+      shape: RAFT_OF_THREE,
+      flags: { 'snapshot-bytes': '1000000' },
+      signal: 'SIGKILL',
+    },
+  ] as const)('three $name', async ({ shape, flags, signal }) => {
+    await withRelease(old, shape, async (scene) => {
+      const reads = COLLECTIONS.map(([, read]) => read);
+      await scene.startAll(flags);
+      await scene.untilReady(...scene.founders);
+      await send(
+        scene,
+        COLLECTIONS.map(([write]) => write),
+      );
+      await fill(scene);
+      scene.commandsOf = 'old release';
+      const [then, collections] = [await dump(scene), await send(scene, reads)];
+      if (signal === 'SIGTERM') expect((await scene.cli(['cluster', 'stop'])).exitCode).toBe(0);
+      else for (const id of scene.founders) scene.node(id).signal(signal);
+      await Promise.all(scene.founders.map((id) => scene.node(id).ended));
+
+      scene.commandsOf = 'this build';
+      for (const id of scene.founders) scene.choose(id, 'this build');
+      await Promise.all(scene.founders.map((id) => scene.start(id, flags)));
+      await scene.untilReady(...scene.founders);
+      expectSame(await dump(scene), then);
+      expect(await send(scene, reads)).toEqual(collections);
     });
   });
 });

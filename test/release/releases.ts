@@ -43,6 +43,11 @@ export function readManifest(folder: string): Manifest {
   return JSON.parse(readFileSync(join(folder, 'oclif.manifest.json'), 'utf8')) as Manifest;
 }
 
+/** Whether a release is `first` or a later one. */
+export function isAtLeast({ release }: Release, first: string): boolean {
+  return !isLater(first, release);
+}
+
 function isLater(a: string, b: string): boolean {
   return a.localeCompare(b, 'en', { numeric: true }) > 0;
 }
