@@ -7,6 +7,7 @@ const LONG = [
   'test/process/!(ecc-serving|failover).test.ts',
   'test/{kv-conformance,nemesis}/{ecc,raft,redis,redis-long}.test.ts',
   'test/redis-clients/{bad-input,cluster-clients,databases,failover,load,lua-of-redis,transactions}.test.ts',
+  'test/redis-clients/differential/differential.test.ts',
   'test/redis/collections/large-collections.test.ts',
   'test/request-path/request-path.test.ts',
   'test/simulator/{many-seeds,minimize/minimize}.test.ts',

@@ -95,18 +95,26 @@ function* trimBy(stream: Stream, { most, from, limit, isAbout }: Trim): Steps<nu
   return yield* stream.removeFirst(count);
 }
 
-/** @param text `*`, `5-*` or a whole one */
-function nextId(text: Buffer, { lastId }: Stream): bigint {
+/** The ID argument of XADD: `*` leaves the whole ID to the stream, and `5-*` the sequence number. */
+type RequestedId = { readonly type: 'any' } | { readonly type: 'sequence' | 'exact'; readonly id: bigint };
+
+function requestedId(text: Buffer): RequestedId {
   const written = text.toString('latin1');
+  if (written === '*') return { type: 'any' };
+  if (written.endsWith('-*')) return { type: 'sequence', id: readId(text.subarray(0, -2)) };
+  return { type: 'exact', id: readId(text) };
+}
+
+function nextId(requested: RequestedId, { lastId }: Stream): bigint {
   if (lastId === MAX_ID) {
     throw new CommandError('ERR The stream has exhausted the last possible ID, unable to add more items');
   }
-  if (written === '*') {
+  if (requested.type === 'any') {
     const now = idOf(BigInt(Date.now()), 0n);
     return now > lastId ? now : lastId + 1n;
   }
-  if (!written.endsWith('-*')) return readId(text);
-  const ms = msOf(readId(Buffer.from(written.slice(0, -2))));
+  if (requested.type === 'exact') return requested.id;
+  const ms = msOf(requested.id);
   if (ms !== msOf(lastId)) return idOf(ms, ms === 0n ? 1n : 0n);
   return (lastId & MAX_HALF) === MAX_HALF ? lastId : lastId + 1n;
 }
@@ -117,11 +125,14 @@ function* add(args: readonly Buffer[]): Course {
   if (content.length < 2 || content.length % 2 !== 0) {
     throw new CommandError("ERR wrong number of arguments for 'xadd' command");
   }
-  const name = arg(args, end);
+  // Redis reports a bad ID before it looks at the key.
+  const requested = requestedId(arg(args, end));
+  if (requested.type === 'exact' && requested.id === 0n) {
+    throw new CommandError('ERR The ID specified in XADD must be greater than 0-0');
+  }
   const stream = yield* Stream.open(arg(args, 0));
   if (onlyIfThere && !stream.isThere) return null;
-  const id = nextId(name, stream);
-  if (id === 0n) throw new CommandError('ERR The ID specified in XADD must be greater than 0-0');
+  const id = nextId(requested, stream);
   if (id <= stream.lastId) {
     throw new CommandError('ERR The ID specified in XADD is equal or smaller than the target stream top item');
   }

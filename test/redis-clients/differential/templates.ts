@@ -1,0 +1,85 @@
+/**
+ * The commands of the differential test, one template per line. `a|b` is a choice, `[a,b]` is an optional run of words, `<name>` is drawn
+ * by the generator, and `<name>+` repeats. Commands whose reply depends on chance or on the clock are left out, and so
+ * is what differs between versions of Redis, such as whether a claim that finds nothing creates its consumer.
+ */
+
+const lines = (text: string): readonly string[] => text.trim().split(/\s*\n\s*/);
+
+export const TEMPLATES = {
+  string: lines(`
+    SET <string> <value> [NX|XX] [GET] [KEEPTTL]
+    SET <string> <value> PXAT <time>
+    GET|STRLEN|GETDEL|INCR|DECR <string>
+    APPEND|GETSET|SETNX <string> <value>
+    INCRBY|DECRBY <string> <index>
+    GETRANGE <string> 0 <count>
+    SETRANGE <string> <count> <value>
+    MGET <string> <string> <string>
+    MSET|MSETNX <string> <value> <string> <value>`),
+  key: lines(`
+    TYPE|PEXPIRETIME|PERSIST <key>
+    DEL|UNLINK|EXISTS <key> [<key>]
+    PEXPIREAT <key> <time> [NX|XX|GT|LT]
+    RENAME|RENAMENX <key> <key>
+    COPY <key> <key> [REPLACE]`),
+  hash: lines(`
+    HSET <hash> <member> <value> [<member>,<value>]
+    HSETNX <hash> <member> <value>
+    HGET|HEXISTS|HSTRLEN <hash> <member>
+    HMGET|HDEL <hash> <member>+
+    HINCRBY <hash> <member> <index>
+    HGETALL|HKEYS|HVALS <hash>`),
+  set: lines(`
+    SADD <set> <member>+
+    SADD|SREM|SMISMEMBER <set> <member>+
+    SCARD|SMEMBERS <set>
+    SMOVE <set> <set> <member>
+    SUNION|SINTER|SDIFF <set> <set>
+    SUNIONSTORE|SINTERSTORE|SDIFFSTORE <set> <set> <set>`),
+  list: lines(`
+    LPUSH|RPUSH <list> <member>+
+    LPUSH|RPUSH|LPUSHX|RPUSHX <list> <member>+
+    LPOP|RPOP <list> [<count>]
+    LLEN <list>
+    LRANGE|LRANGE|LTRIM <list> <index> <index>
+    LSET|LREM <list> <index> <member>
+    LINSERT <list> BEFORE|AFTER <member> <member>
+    LPOS <list> <member> [COUNT,<count>]
+    LMOVE <list> <list> LEFT|RIGHT LEFT|RIGHT
+    LMPOP 2 <list> <list> LEFT|RIGHT [COUNT,<count>]
+    SORT <list> ALPHA [DESC] [STORE,<list>]`),
+  zset: lines(`
+    ZADD <zset> <index> <member> <index> <member> <index> <member>
+    ZADD <zset> [NX|XX|GT|LT] [CH] <index> <member>
+    ZINCRBY <zset> <index> <member>
+    ZREM|ZMSCORE <zset> <member>+
+    ZSCORE|ZRANK|ZREVRANK <zset> <member>
+    ZRANGE|ZREVRANGE|ZRANGEBYSCORE <zset> <index> <index> [WITHSCORES]
+    ZCOUNT|ZREMRANGEBYRANK|ZREMRANGEBYSCORE <zset> <index> <index>
+    ZPOPMIN|ZPOPMAX <zset> [<count>]
+    ZMPOP 2 <zset> <zset> MIN|MAX [COUNT,<count>]
+    ZUNIONSTORE|ZINTERSTORE|ZDIFFSTORE <zset> 2 <zset> <zset>|<set>`),
+  stream: lines(`
+    XADD <stream> <newId> field <value>
+    XADD <stream> <newId> field <value>
+    XADD <stream> [NOMKSTREAM] [MAXLEN,<count>] <newId>|<id>|0-0|1-x|99999999999999999999999-1 field <value>
+    XLEN <stream>
+    XDEL <stream> <id>+
+    XRANGE <stream> -|<id> +|<id> [COUNT,<count>]
+    XREAD [COUNT,<count>] STREAMS <stream> <id>
+    XGROUP CREATE <stream> <group> 0|0|$ [MKSTREAM]
+    XGROUP CREATE <stream> <group> 0 MKSTREAM
+    XGROUP SETID <stream> <group> 0|<id>
+    XGROUP CREATECONSUMER|DELCONSUMER <stream> <group> unused
+    XGROUP DELCONSUMER <stream> <group> <consumer>
+    XREADGROUP GROUP <group> <consumer> [COUNT,<count>] STREAMS <stream> >
+    XREADGROUP GROUP <group> <consumer> [COUNT,<count>] [NOACK] STREAMS <stream> >|0|<id>
+    XACK <stream> <group> <id>+
+    XPENDING <stream> <group> [-,+,<count>]
+    XPENDING <stream> <group> -|<id> +|<id> <count> <consumer>
+    XCLAIM <stream> <group> <consumer> 0 <id>+ [FORCE] [JUSTID]
+    XAUTOCLAIM <stream> <group> <consumer> 0 0|<id> [COUNT,<count>] [JUSTID]`),
+} as const;
+
+export type Family = keyof typeof TEMPLATES;
