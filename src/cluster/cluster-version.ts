@@ -35,7 +35,9 @@ export const CLUSTER_VERSIONS = [
   {
     version: 7,
     release: '0.4.0',
-    switchesOn: ['shutdown images that stay valid after a handover'].join('; '),
+    switchesOn: ['shutdown images that stay valid after a handover', 'the offset between log time and wall clock'].join(
+      '; ',
+    ),
   },
 ] as const satisfies readonly ClusterVersion[];
 
@@ -67,6 +69,8 @@ export const CHANNELS_CLUSTER_VERSION = 5;
 export const RESUME_CLUSTER_VERSION = 5;
 /** From here on Appends for several partitions are one message, and so are their answers (replication/turn-codec.ts). */
 export const TURNS_CLUSTER_VERSION = 6;
+/** From here on entries and snapshots may carry a clock offset (store/log-clock.ts). */
+export const CLOCK_OFFSET_CLUSTER_VERSION = 7;
 /** From here on the image of a node that has handed over stays valid until its group is written to. */
 export const DEPARTURE_CLUSTER_VERSION = 7;
 export const NEWEST_CLUSTER_VERSION: number = Math.max(...CLUSTER_VERSIONS.map(({ version }) => version));

@@ -4,7 +4,7 @@
  *
  *   entry    header command*
  *   header   time, keys, bytes with an expiry, large values; where keys have been flushed: 8 version; where other databases have keys:
- *            9 how many each has
+ *            9 how many each has; where the time is ahead of the wall clock: 10 clock offset
  *   open     1 segment, head
  *   put      2 to, tag, superseded records, adopted records, record
  *   move     3 to, from, tag, record
@@ -29,6 +29,8 @@ import { type Head, segmentCharge } from '../store/segment.js';
 /** What a store counts beside its segments, after the entry: a new primary goes on with it. */
 export interface EntryHeader {
   readonly timeMs: number;
+  /** How far `timeMs` is ahead of the wall clock (store/log-clock.ts). It is encoded only if it is not 0. */
+  readonly clockOffsetMs: number;
   readonly keys: number;
   readonly expiringBytes: number;
   readonly largeValues: number;
@@ -53,7 +55,12 @@ export interface EntryVisitor {
 }
 
 export const EMPTY_HEADER: EntryHeader = {
-  ...{ timeMs: 0, keys: 0, expiringBytes: 0, largeValues: 0, liveFrom: 0 },
+  timeMs: 0,
+  clockOffsetMs: 0,
+  keys: 0,
+  expiringBytes: 0,
+  largeValues: 0,
+  liveFrom: 0,
   marked: NONE_MARKED,
 };
 
@@ -67,13 +74,14 @@ const LOSE = 7;
 /** In the header. */
 const LIVE_FROM = 8;
 const MARKED = 9;
+const CLOCK_OFFSET = 10;
 const HEADS: readonly Head[] = ['write', 'move'];
 const REASONS: readonly RemoveReason[] = ['delete', 'expire', 'evict'];
 
 /** The header that an entry would have now. */
 export function headerOf(store: SegmentStore): EntryHeader {
-  const { clockMs, keys, expiringBytes, largeValues, liveFrom, marked } = store.counters;
-  return { timeMs: clockMs, keys, expiringBytes, largeValues, liveFrom, marked };
+  const { clockMs, clockOffsetMs, keys, expiringBytes, largeValues, liveFrom, marked } = store.counters;
+  return { timeMs: clockMs, clockOffsetMs, keys, expiringBytes, largeValues, liveFrom, marked };
 }
 
 export function encodeHeader(header: EntryHeader): Uint8Array {
@@ -81,13 +89,14 @@ export function encodeHeader(header: EntryHeader): Uint8Array {
 }
 
 function writeHeader(writer: ByteWriter, header: EntryHeader): ByteWriter {
-  const { timeMs, keys, expiringBytes, largeValues, liveFrom, marked } = header;
+  const { timeMs, clockOffsetMs, keys, expiringBytes, largeValues, liveFrom, marked } = header;
   writer.varint(timeMs).varint(keys).varint(expiringBytes).varint(largeValues);
   if (liveFrom > 0) writer.uint8(LIVE_FROM).varint(liveFrom);
   if (marked.length > 0) {
     writer.uint8(MARKED);
     for (const count of marked) writer.varint(count);
   }
+  if (clockOffsetMs > 0) writer.uint8(CLOCK_OFFSET).varint(clockOffsetMs);
   return writer;
 }
 
@@ -102,13 +111,14 @@ function readHeader(reader: ByteReader): EntryHeader {
     keys: reader.varint(),
     expiringBytes: reader.varint(),
     largeValues: reader.varint(),
-    liveFrom: readLiveFrom(reader),
+    liveFrom: readOptional(reader, LIVE_FROM),
     marked: readMarked(reader),
+    clockOffsetMs: readOptional(reader, CLOCK_OFFSET),
   };
 }
 
-function readLiveFrom(reader: ByteReader): number {
-  if (reader.peek() !== LIVE_FROM) return 0;
+function readOptional(reader: ByteReader, field: number): number {
+  if (reader.peek() !== field) return 0;
   reader.uint8();
   return reader.varint();
 }

@@ -222,6 +222,16 @@ export class Primary {
     return { removed, index };
   }
 
+  /** Appends an entry that is only a header, so that the next primary learns the store's time and clock offset (I34). */
+  logTime(): void {
+    assert(this.serving && this.newest !== undefined, 'only a primary that serves changes its partition');
+    this.parts.sums.begin();
+    this.append(this.newest.recorder.takeEntry());
+    this.append([encodeHeader(this.newest.header())]);
+    this.maybeCommit();
+    this.parts.sums.end();
+  }
+
   /** The version that a new value of the key with this tag takes: the index of its entry, which has no other value of that key. */
   nextVersion(tag: number): number {
     const { log } = this.parts.state;

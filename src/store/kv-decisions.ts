@@ -167,6 +167,10 @@ export class KvDecisions implements Keyspace {
     return this.segments.clockMs;
   }
 
+  get clockOffsetMs(): number {
+    return this.segments.clockOffsetMs;
+  }
+
   part(request: KeyRequest): KeyReply {
     if (request.type === 'get' || request.type === 'inspect') {
       const { pin: _whole, ...read } = { pin: undefined, ...request };

@@ -4,6 +4,7 @@
  *
  *   snapshot := frame*          frame := length(4 bytes, little-endian) bytes
  *   first    := format(1 byte) founded(1 byte) seedLow(varint) seedHigh(varint) lastVersion(varint) count(varint) upload*
+ *               clockOffsetMs(varint, only in format 3)
  *   upload   := number(varint) refused(1 byte, 0: no) (key version(varint) fragments(varint) bytes(varint) taken(varint) | message)
  */
 import { ByteReader, MalformedBytes } from '../base/byte-reader.js';
@@ -16,6 +17,8 @@ import type { StoreRestore, StoreSnapshot } from './store.js';
 import type { UploadState } from './uploads.js';
 
 const FORMAT = 2;
+/** Written only for a store with a clock offset, which needs cluster version 7. */
+const FORMAT_WITH_OFFSET = 3;
 const LENGTH_BYTES = 4;
 /** On disk by their places: only to be added to. */
 const REFUSALS: readonly Rejection['code'][] = [
@@ -36,6 +39,7 @@ export interface KvState {
   readonly seed: HashSeed;
   readonly founded: boolean;
   readonly lastVersion: number;
+  readonly clockOffsetMs: number;
   /** Large values on their way. */
   readonly uploads: readonly UploadState[];
 }
@@ -176,8 +180,8 @@ function withLengths(frames: readonly Uint8Array[]): Uint8Array {
   return bytes;
 }
 
-function encodeState({ seed, founded, lastVersion, uploads }: KvState): Uint8Array {
-  const writer = new ByteWriter().uint8(FORMAT).uint8(founded ? 1 : 0);
+function encodeState({ seed, founded, lastVersion, clockOffsetMs, uploads }: KvState): Uint8Array {
+  const writer = new ByteWriter().uint8(clockOffsetMs > 0 ? FORMAT_WITH_OFFSET : FORMAT).uint8(founded ? 1 : 0);
   writer.varint(seed.low >>> 0).varint(seed.high >>> 0).varint(lastVersion).varint(uploads.length); // prettier-ignore
   for (const state of uploads) {
     writer.varint(state.upload);
@@ -190,6 +194,7 @@ function encodeState({ seed, founded, lastVersion, uploads }: KvState): Uint8Arr
       writer.uint8(0).lengthAndBytes(key).varint(version).varint(count).varint(valueBytes).varint(fragmentBytes);
     }
   }
+  if (clockOffsetMs > 0) writer.varint(clockOffsetMs);
   return writer.finish();
 }
 
@@ -223,11 +228,16 @@ function decodeUploads(reader: ByteReader, seed: HashSeed): UploadState[] {
 function decodeState(frame: Uint8Array): KvState {
   const reader = new ByteReader(frame);
   const format = reader.uint8();
-  if (format !== FORMAT) throw new MalformedBytes(`store snapshot of format ${format}, this version reads ${FORMAT}`);
+  if (format !== FORMAT && format !== FORMAT_WITH_OFFSET) {
+    throw new MalformedBytes(
+      `store snapshot of format ${format}, this version reads ${FORMAT} and ${FORMAT_WITH_OFFSET}`,
+    );
+  }
   const founded = reader.uint8() === 1;
   const seed = { low: reader.varint() | 0, high: reader.varint() | 0 };
   const lastVersion = reader.varint();
   const uploads = decodeUploads(reader, seed);
+  const clockOffsetMs = format === FORMAT_WITH_OFFSET ? reader.varint() : 0;
   reader.end();
-  return { seed, founded, lastVersion, uploads };
+  return { seed, founded, lastVersion, clockOffsetMs, uploads };
 }

@@ -76,6 +76,14 @@ export class SegmentKvStore implements KvStore {
     return this.segments.clockMs;
   }
 
+  get clockOffsetMs(): number {
+    return this.segments.clockOffsetMs;
+  }
+
+  set clockOffsetMs(offsetMs: number) {
+    this.segments.clockOffsetMs = offsetMs;
+  }
+
   /** For whoever looks at what is stored. */
   get segmentStore(): SegmentStore {
     return this.segments;
@@ -193,14 +201,15 @@ export class SegmentKvStore implements KvStore {
       .number(low)
       .number(high)
       .number(this.founded ? 1 : 0);
+    if (this.clockOffsetMs > 0) own.number(this.clockOffsetMs);
     this.uploads.addTo(own);
     return hashOfStore(this.segments) + own.hex();
   }
 
   snapshot(): StoreSnapshot {
-    const { seed, founded, lastVersion } = this;
+    const { seed, founded, lastVersion, clockOffsetMs } = this;
     const uploads = this.uploads.list();
-    return new SegmentKvSnapshot({ seed, founded, lastVersion, uploads }, cutSnapshot(this.segments));
+    return new SegmentKvSnapshot({ seed, founded, lastVersion, clockOffsetMs, uploads }, cutSnapshot(this.segments));
   }
 
   startRestore(): StoreRestore {
@@ -216,6 +225,7 @@ export class SegmentKvStore implements KvStore {
     this.seed = state.seed;
     this.founded = state.founded;
     this.lastVersion = state.lastVersion;
+    this.clockOffsetMs = state.clockOffsetMs;
     this.uploads.restore(state.uploads);
     this.options.news?.watch.onAllChanged();
   }
@@ -233,6 +243,7 @@ export class SegmentKvStore implements KvStore {
     this.segments.setCap(before.cap.maxBytes, before.cap.policy);
     this.segments.cap.knowsCollections = before.cap.knowsCollections;
     this.segments.tick(before.clockMs, 0);
+    this.clockOffsetMs = before.clockOffsetMs;
     before.dispose();
     this.options.news?.watch.onAllChanged();
   }

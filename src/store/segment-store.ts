@@ -67,6 +67,8 @@ export class SegmentStore {
   private readonly makeSpaceFor = (sizeBytes: number): void => this.room.makeSpace(sizeBytes);
   /** The largest time seen. */
   private clock = 0;
+  /** How far the store's clock is ahead of the wall clock (log-clock.ts). It is replicated together with the clock. */
+  clockOffsetMs = 0;
   /** While a change has to be one step for those who follow it: cleaning is left to `catchUp`, which does it for `owedBytes`. */
   leavesCleaning = false;
   private owedBytes = 0;
@@ -111,7 +113,8 @@ export class SegmentStore {
   get counters(): StoreCounters {
     const { keyCount, expiringBytes, largeValues, marked } = this.values;
     const { liveFrom } = this.partition;
-    return { clockMs: this.clock, keys: keyCount, expiringBytes, largeValues, liveFrom, marked };
+    const { clock: clockMs, clockOffsetMs } = this;
+    return { clockMs, clockOffsetMs, keys: keyCount, expiringBytes, largeValues, liveFrom, marked };
   }
 
   /** Gives all memory back to the pool. The store is not to be used any more. */
@@ -433,6 +436,7 @@ export class SegmentStore {
     this.partition.flush(state?.liveFrom ?? 0);
     if (state === undefined) return;
     this.clock = state.clockMs;
+    this.clockOffsetMs = state.clockOffsetMs;
     this.values.restore(state.expiringBytes, state.largeValues, state.keys, state.marked);
   }
 

@@ -21,6 +21,8 @@ export type LookUp = 'hit' | 'miss' | 'expired';
 export interface StoreCounters {
   /** The largest time that a change has carried. */
   readonly clockMs: number;
+  /** How far that is ahead of the wall clock. */
+  readonly clockOffsetMs: number;
   /** Keys that have a value. */
   readonly keys: number;
   /** Bytes of values that have an expiry. */

@@ -42,6 +42,8 @@ export interface StoreRestore {
 export interface KvStore {
   /** Largest time of the log so far, ms since 1970. */
   readonly timeMs: number;
+  /** How far the log time is ahead of the wall clock, as the last batch has set it (log-clock.ts). */
+  clockOffsetMs: number;
   /**
    * When the log's time should move on though nobody writes: no key that exists now stops existing earlier, and nothing waits to
    * be removed. Infinity if never. It may be early, but then moving the time on to it gives a later one, after a bounded

@@ -1,7 +1,8 @@
 /**
  * A batch of writes as the data of one log entry: the unit in which the router proposes and the store applies.
  *
- *   batch   := ENTRY_KIND.writes format(1 byte) timeMs(varint) rules count(varint) mark(varint)* count(varint) write*
+ *   batch   := ENTRY_KIND.writes format(1 byte) timeMs(varint) offset rules count(varint) mark(varint)* count(varint) write*
+ *   offset  := clockOffsetMs(varint) in format 5; earlier formats have none, and mean 0
  *   rules   := 0(1 byte) | (1 | 2)(1 byte) maxBytes(varint, 0: no cap) policy(1 byte)        2: `knowsCollections`
  *   write   := kind(1 byte) fields
  *
@@ -17,7 +18,9 @@ import type { EvictionPolicy, MemoryRules } from './reclaim/memory-cap.js';
 import { loggedKeyAndValueBytes, type LoggedWrite } from './logged-writes.js';
 import { requestBytes } from './requests.js';
 
-const FORMAT = 4;
+/** Written only with a clock offset, which needs cluster version 7. */
+const FORMAT = 5;
+const WITHOUT_OFFSET = 4;
 /** What format 3 can say is still written in it: nodes of cluster version 1 read no other. */
 const BEFORE_VERSION_2 = 3;
 /** Format 2 has no pieces of large values; what it has is the same. */
@@ -33,6 +36,8 @@ const KNOWS_COLLECTIONS = 2;
 
 export interface WriteBatch {
   readonly timeMs: number;
+  /** How far `timeMs` is ahead of the leader's wall clock (log-clock.ts); left out if it is 0. */
+  readonly clockOffsetMs?: number;
   /** In force from this batch on; undefined: those before. */
   readonly memoryRules: MemoryRules | undefined;
   /** What the leader's `takeReadMarks` gave: signed 32-bit integers. */
@@ -45,11 +50,13 @@ export const WRITE_OVERHEAD_BYTES = 48;
 
 /** An entry of the caller's own; the writes' buffers are copied. */
 export function encodeWriteBatch(batch: WriteBatch): Uint8Array<ArrayBuffer> {
-  let size = 40 + 5 * batch.readMarks.length;
+  let size = 48 + 5 * batch.readMarks.length;
   for (const write of batch.writes) size += loggedBytes(write);
   const writer = new ByteWriter(size);
-  const format = batch.writes.some(needsFormat4) ? FORMAT : BEFORE_VERSION_2;
+  const { clockOffsetMs = 0 } = batch;
+  const format = clockOffsetMs > 0 ? FORMAT : batch.writes.some(needsFormat4) ? WITHOUT_OFFSET : BEFORE_VERSION_2;
   writer.uint8(ENTRY_KIND.writes).uint8(format).varint(batch.timeMs);
+  if (clockOffsetMs > 0) writer.varint(clockOffsetMs);
   encodeRules(writer, batch.memoryRules);
   writer.varint(batch.readMarks.length);
   for (const mark of batch.readMarks) writer.varint(mark >>> 0);
@@ -68,6 +75,7 @@ export function decodeWriteBatch(bytes: Uint8Array): WriteBatch {
     throw new MalformedBytes(`write batch of format ${format}, this version reads ${OLDEST_FORMAT} to ${FORMAT}`);
   }
   const timeMs = reader.varint();
+  const clockOffsetMs = format > WITHOUT_OFFSET ? reader.varint() : 0;
   const memoryRules = decodeRules(reader);
   const markCount = reader.varint();
   const readMarks: number[] = [];
@@ -76,7 +84,8 @@ export function decodeWriteBatch(bytes: Uint8Array): WriteBatch {
   const writes: LoggedWrite[] = [];
   for (let i = 0; i < count; i++) writes.push(decodeLogged(reader));
   reader.end();
-  return { timeMs, memoryRules, readMarks, writes };
+  const batch = { timeMs, memoryRules, readMarks, writes };
+  return clockOffsetMs > 0 ? { ...batch, clockOffsetMs } : batch;
 }
 
 function loggedBytes(write: LoggedWrite): number {

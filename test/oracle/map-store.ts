@@ -46,6 +46,7 @@ type Write<Type extends WriteRequest['type']> = Extract<WriteRequest, { type: Ty
 
 export class MapStore implements KvStore {
   memoryRules = NO_CAP;
+  clockOffsetMs = 0;
   private records = new Map<string, MapRecord>();
   private readonly expiries = new Heap<Expiry>((a, b) => a.atMs < b.atMs || (a.atMs === b.atMs && a.key < b.key));
   private heldBytes = 0;
@@ -169,7 +170,8 @@ export class MapStore implements KvStore {
           version: record?.version ?? 0,
           valueBytes: record?.value.length ?? 0,
           ttlMs: record === undefined ? null : timeLeftMs(record.expiresAtMs, nowMs),
-          expiresAtMs: record === undefined || record.expiresAtMs === Infinity ? null : record.expiresAtMs,
+          expiresAtMs:
+            record === undefined || record.expiresAtMs === Infinity ? null : record.expiresAtMs - this.clockOffsetMs,
           ...(record?.of === undefined ? {} : { fieldCount: fieldMap(record).size }),
           ...(record?.of === undefined || record.of === 'hash' ? {} : { of: record.of }),
         };
@@ -247,7 +249,7 @@ export class MapStore implements KvStore {
     const old = write.returnOld ? (before?.value ?? null) : null;
     if (!conditionHolds(write.condition, before))
       return { type: 'set', applied: false, version: before?.version ?? 0, old };
-    const expiresAtMs = expiryOf(write.lifetime, before, this.logTimeMs);
+    const expiresAtMs = expiryOf(write.lifetime, before, this);
     if (expiresAtMs <= this.logTimeMs) {
       this.remove(key);
       return { type: 'set', applied: true, version: 0, old };
@@ -274,7 +276,7 @@ export class MapStore implements KvStore {
     if (write.returnValue === true && before?.of !== undefined) return wrongType(before.of);
     const value = write.returnValue === true ? { value: before?.value ?? null } : {};
     if (before === undefined) return { type: 'expire', changed: false, applied: false, ...value };
-    const expiresAtMs = expiryOf(write.lifetime, before, this.logTimeMs);
+    const expiresAtMs = expiryOf(write.lifetime, before, this);
     const applied = mayEndAt(write.conditions, before.expiresAtMs, expiresAtMs);
     const changed = applied && expiresAtMs !== before.expiresAtMs;
     if (changed && expiresAtMs <= this.logTimeMs) this.remove(key);
@@ -376,7 +378,7 @@ export class MapStore implements KvStore {
   private transaction({ unchanged, requests }: Write<'transaction'>): WriteReply {
     const refusal = transactionRefusal(requests, (key) => this.records.get(toLatin1(key))?.value.length);
     if (refusal !== undefined) return refusal;
-    if (!unchanged.every((seen) => isUnchanged(seen, this.records.get(toLatin1(seen.key))))) {
+    if (!unchanged.every((seen) => isUnchanged(seen, this.records.get(toLatin1(seen.key)), this.clockOffsetMs))) {
       return { type: 'transaction', replies: null };
     }
     const replies: KvReply[] = [];

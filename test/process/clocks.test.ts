@@ -1,7 +1,9 @@
 /** Machines whose clocks are set, or stand still together with the machine. */
-import { expect, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
+import { CLOCK_TOLERANCE_MS } from '../../src/store/log-clock.js';
 import { CAN_SET_CLOCKS, NodeClocks } from '../support/node-clocks.js';
 import type { ClusterShape, NodeFlags } from '../support/process-cluster.js';
+import { RedisSocket } from '../support/redis-socket.js';
 import { primaryOf, RS_3_2, untilRedundant, untilWritten } from './ecc-scene.js';
 import { getText, playScene, SCENE_TIMEOUT_MS, setText, type Scene } from './harness.js';
 
@@ -48,6 +50,106 @@ clockScene(
   {},
   async (scene, clocks) => expectExpiryAfterAStep(scene, clocks, primaryOf(await untilRedundant(scene), 'lock')),
 );
+
+/** Sends commands to one node, each on a connection of its own. */
+function redisOf(scene: Scene, id: string): (...args: (string | number)[]) => Promise<string> {
+  return async (...args) => {
+    const socket = await RedisSocket.open(scene.planOf(id).redis);
+    try {
+      return (await socket.ask(...args.map(String))).trimEnd();
+    } finally {
+      socket.close();
+    }
+  };
+}
+
+/** Gives keys of one slot the absolute time `atMs` in every way that there is. Returns their names. */
+async function setAbsoluteTimes(scene: Scene, id: string, prefix: string, atMs: number): Promise<string[]> {
+  const [redis, client] = [redisOf(scene, id), scene.client(id)];
+  const ways: readonly ((key: string) => Promise<unknown>)[] = [
+    (key) => redis('SET', key, 'v', 'EXAT', atMs / 1000),
+    (key) => redis('SET', key, 'v', 'PXAT', atMs),
+    (key) => redis('EXPIREAT', key, atMs / 1000),
+    (key) => redis('GETEX', key, 'PXAT', atMs),
+    (key) =>
+      redis(
+        'EVAL',
+        "redis.call('del', KEYS[1]) redis.call('rpush', KEYS[1], 'v') redis.call('pexpireat', KEYS[1], ARGV[1])",
+        1,
+        key,
+        atMs,
+      ),
+    (key) =>
+      redis(
+        'EVAL',
+        "redis.call('restore', KEYS[1], ARGV[1], redis.call('dump', KEYS[1]), 'REPLACE', 'ABSTTL')",
+        1,
+        key,
+        atMs,
+      ),
+    (key) => redis('SET', 'other slot', 'v', 'PXAT', atMs).then(() => redis('RENAME', 'other slot', key)),
+    (key) => client.set(key, 'v', { endsAt: atMs }),
+    (key) => client.expireAt(key, atMs),
+  ];
+  const keys = ways.map((_, i) => `{lock}${prefix}${i}`);
+  await client.mset(keys.map((key) => [key, 'v']));
+  for (const [i, way] of ways.entries()) await way(keys[i] ?? '');
+  return keys;
+}
+
+async function expectExpiryAt(scene: Scene, id: string, keys: readonly string[], atMs: number): Promise<void> {
+  const redis = redisOf(scene, id);
+  for (const key of keys) {
+    expect([key, await redis('PEXPIRETIME', key)]).toEqual([key, `:${atMs}`]);
+    const mostMs = atMs - Date.now();
+    const ttlMs = Number((await redis('PTTL', key)).slice(1));
+    expect(ttlMs).toBeLessThanOrEqual(mostMs + CLOCK_TOLERANCE_MS);
+    expect(ttlMs).toBeGreaterThanOrEqual(atMs - Date.now() - CLOCK_TOLERANCE_MS);
+  }
+  expect(await redis('EXISTS', '{lock}expired')).toBe(':0');
+}
+
+describe.each<ClusterShape>([
+  { mode: 'raft', nodes: 3 },
+  { mode: 'ecc', nodes: 3, code: { k: 2, m: 1 } },
+])('$mode mode', (shape) => {
+  clockScene(
+    'absolute times follow a corrected clock, also after a failover and a restart',
+    shape,
+    {},
+    async (scene, clocks) => {
+      const wrong = shape.mode === 'raft' ? await scene.leader() : primaryOf(await untilRedundant(scene), 'lock');
+      const others = scene.founders.filter((id) => id !== wrong);
+      const [other = ''] = others;
+      const redis = redisOf(scene, other);
+      await redis('SET', '{lock}expired', 'v', 'EX', 1_800);
+      clocks.set(wrong, { wallMs: HOUR_MS });
+      await scene.until('the key has expired', async () => (await redis('EXISTS', '{lock}expired')) === ':0');
+      clocks.set(wrong, { wallMs: 0 });
+
+      const atMs = Math.floor(Date.now() / 1000) * 1000 + HOUR_MS / 2;
+      const keys = await setAbsoluteTimes(scene, other, 'corrected', atMs);
+      await expectExpiryAt(scene, other, keys, atMs);
+      const scripted = "redis.call('set', KEYS[1], 'v', 'EX', 600) return redis.call('ttl', KEYS[1])";
+      expect(await redis('EVAL', scripted, 1, '{lock}relative')).toBe(':600');
+      expect(await scene.client(other).ttl('{lock}relative')).toBeLessThanOrEqual(600_000 + CLOCK_TOLERANCE_MS);
+
+      await scene.node(wrong).kill();
+      await untilWritten(scene, () => setText(scene.client(other), 'lock', 'after the failover'));
+      await scene.start(wrong);
+      await (shape.mode === 'raft' ? scene.untilServing() : untilRedundant(scene));
+      keys.push(...(await setAbsoluteTimes(scene, other, 'failover', atMs)));
+      await expectExpiryAt(scene, other, keys, atMs);
+
+      expect((await scene.cli(['cluster', 'stop'])).exitCode).toBe(0);
+      await Promise.all(scene.founders.map((id) => scene.node(id).ended));
+      await Promise.all(scene.founders.map((id) => scene.start(id)));
+      await (shape.mode === 'raft' ? scene.untilServing() : untilRedundant(scene));
+      keys.push(...(await setAbsoluteTimes(scene, other, 'restart', atMs)));
+      await expectExpiryAt(scene, other, keys, atMs);
+    },
+  );
+});
 
 clockScene(
   'a primary that was paused together with its clock gives no old values where reads are confirmed',

@@ -11,6 +11,7 @@ import { STANDARD_LAYOUT } from '../../src/store/layout.js';
 import { isWrite, type KvReply, type KvRequest } from '../../src/store/requests.js';
 import { isScripted } from '../../src/store/scripts.js';
 import type { KvResult } from '../checker/kv-model.js';
+import { trueWallMs } from './clock.js';
 import { maybeAlone, rephrase } from './rephrase.js';
 import type { HashWork } from './hashes.js';
 import { RequestSender } from './requests.js';
@@ -21,6 +22,7 @@ import type { World } from './world.js';
 const FIRST_PAUSE_MS = 20;
 const LONGEST_PAUSE_MS = 250;
 const FILLING_RETRIES = 30;
+const ABSOLUTE_LIFE_MS = 600_000;
 
 export type ClientOutcome = 'done' | 'not-done' | 'unknown';
 
@@ -131,6 +133,25 @@ export class SimClient {
       }
       await this.pause(LONGEST_PAUSE_MS);
     }
+  }
+
+  /** Corrects all clocks, and then writes a key with an absolute expiry time. To be called when everything is healed. */
+  async checkAbsoluteTime(maxRetries: number): Promise<void> {
+    const { expiry, time, nodes, reach } = this.world;
+    for (const { clock } of nodes) clock.correct();
+    const correctedAtMs = time.nowMs;
+    const atMs = trueWallMs(time) + ABSOLUTE_LIFE_MS;
+    const request = { ...this.workload.shortLived(), lifetime: { type: 'until', atMs } } as const;
+    const written = await this.tryUntilDone(rephrase(request, this.words).request, maxRetries);
+    if (written instanceof DcacheError || written.type === 'rejected') return; // There may be no memory for it.
+    const check = (what: string, errorMs: number): void =>
+      expiry.onAbsoluteTime(what, errorMs, time.nowMs - correctedAtMs);
+    if (written.type === 'set' && written.version === 0) check('a key that expired at once', ABSOLUTE_LIFE_MS);
+    const reply = await this.tryUntilDone({ type: 'inspect', key: request.key }, maxRetries);
+    if (reply instanceof DcacheError || reply.type !== 'inspect' || !reply.found) return; // It may have been evicted.
+    check('the TTL', (reply.ttlMs ?? Infinity) - (atMs - trueWallMs(time)));
+    check('the expiry time', (reply.expiresAtMs ?? Infinity) - atMs);
+    reach.count('absolute times checked');
   }
 
   drawOperation(): Operation {

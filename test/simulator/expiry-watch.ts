@@ -42,6 +42,16 @@ export class ExpiryWatch {
     };
   }
 
+  /**
+   * I34: with correct clocks, a key has the TTL that its absolute time implies, and reports that time.
+   * @param errorMs the difference between the reported and the expected time. @param sinceMs since the clocks were corrected
+   */
+  onAbsoluteTime(what: string, errorMs: number, sinceMs: number): void {
+    // The bound covers the tolerance of the log clock, a failover, and clocks that drift.
+    if (Math.abs(errorMs) <= ELECTIONS_MS + sinceMs) return;
+    this.fail('I34: absolute times follow the corrected clock', `${what} is off by ${errorMs} ms`);
+  }
+
   /** A read begins. Returns what takes its answer: 0 when the key was missing, or the version of its value. */
   startRead(key: string): (version: number) => void {
     const newest = this.newest.get(key) ?? 0;

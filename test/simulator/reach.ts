@@ -4,6 +4,7 @@ import type { Mode } from '../../src/base/ids.js';
 const IN_ANY_MODE = [
   'values of several fragments written',
   'keys seen to expire',
+  'absolute times checked',
   'conditions that failed',
   'increments of what is no number',
   'computed values stored',

@@ -1,6 +1,6 @@
 /**
  * The liveness phase: everything works again, so within a bound every client gets an answer, what has a time to live ends
- * with it, all nodes vote again, and all have applied the same and are in the same state.
+ * with it, absolute times follow corrected clocks, all nodes vote again, and all have applied the same and are in the same state.
  */
 import type { SimClient } from './client.js';
 import { HASH_KEYS } from './hashes.js';
@@ -30,6 +30,7 @@ export function recover(world: World, clients: readonly SimClient[]): Recovery {
     const keys = world.mode.keysToRead.filter((_, i) => i % clients.length === number);
     void serve(world, client, keys)
       .then(() => (number === 0 ? client.seeOneExpire(MAX_RETRIES) : undefined))
+      .then(() => (number === 0 ? client.checkAbsoluteTime(MAX_RETRIES) : undefined))
       .then(() => unanswered--);
   }
   void world.queue.finish();

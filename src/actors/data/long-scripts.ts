@@ -19,6 +19,7 @@ interface UnderWay {
   readonly pending: PendingRequest;
   readonly keys: ReadonlySet<string>;
   readonly script: LongScript;
+  readonly clockOffsetMs: number;
   /** Undefined while it runs. */
   outcome?: ScriptAnswer | KeyNeeded | undefined;
 }
@@ -58,17 +59,20 @@ export class LongScripts {
 
   /**
    * Of a long script that is not held up: what has come of it, which holds in this turn. Undefined: it runs, or has just been begun.
+   * @param clockOffsetMs if it has changed, the expiry times that the script has computed are wrong, and it starts again (I34)
    * @throws KeyNeeded
    */
   take(
     pending: PendingRequest,
     request: ScriptedTransaction,
+    clockOffsetMs: number,
     begin: () => LongScript,
   ): (ScriptAnswer & ReturnType<LongScript['effects']>) | undefined {
     if (this.underWay?.script.isOvertaken === true) this.drop();
+    if (this.current?.clockOffsetMs !== clockOffsetMs) this.drop();
     if (this.current === undefined) {
       const keys = new Set(request.requests.map(({ key }) => toLatin1(key)));
-      this.current = { pending, keys, script: begin() };
+      this.current = { pending, keys, clockOffsetMs, script: begin() };
       this.stepLater(this.current);
     }
     const { outcome, script } = this.current;

@@ -5,10 +5,14 @@
 import { assert } from '../../base/assert.js';
 import type { NodeId } from '../../base/ids.js';
 import type { Group, GroupMember } from '../../cluster/cluster-map.js';
-import { COLLECTIONS_CLUSTER_VERSION, FLUSH_CLUSTER_VERSION } from '../../cluster/cluster-version.js';
+import {
+  CLOCK_OFFSET_CLUSTER_VERSION,
+  COLLECTIONS_CLUSTER_VERSION,
+  FLUSH_CLUSTER_VERSION,
+} from '../../cluster/cluster-version.js';
 import type { DataMessage, GroupPort, ShardRequest } from '../../replication/messages.js';
 import { Recovery } from '../recovery.js';
-import { PacedClock } from '../runtime/scheduler.js';
+import { PartitionClock } from './partition/partition-clock.js';
 import { NearHolds } from './partition/near-holds.js';
 import type { LedPartition, Replica } from './replica.js';
 import { Decisions } from './partition/decisions.js';
@@ -220,13 +224,16 @@ export class LocalGroup implements GroupPort {
     const { id } = this;
     const { spec, lease: leases, scheduler, slices, logger, metrics, pieceSizes } = this.parts;
     const lease = new GroupLease(leases, id);
-    const clock = new PacedClock(this.parts.wallMs, () => scheduler.nowMs());
-    const wallMs = (): number => clock.timeMs(primary.store.clockMs);
+    const clock = new PartitionClock(primary, {
+      wallMs: this.parts.wallMs,
+      monotonicMs: () => scheduler.nowMs(),
+      mayLogOffset: () => this.parts.clusterVersion() >= CLOCK_OFFSET_CLUSTER_VERSION,
+    });
     logger.info({ group: this.id, position }, 'leads a partition');
     const store = this.replica.state(position)?.store;
     if (store !== undefined) store.onDamaged = (stripe) => this.onDamaged(position, stripe);
     return new PartitionService({
-      ...{ position, primary, lease, scheduler, slices, pieceSizes, logger, wallMs },
+      ...{ position, primary, lease, scheduler, slices, pieceSizes, logger, clock },
       endsKeysAtOnce: () => this.parts.clusterVersion() >= FLUSH_CLUSTER_VERSION,
       knowsCollections: () => this.parts.clusterVersion() >= COLLECTIONS_CLUSTER_VERSION,
       repacking: this.parts.newRepacking(),

@@ -35,6 +35,8 @@ export interface LedPartition {
   change<Result>(work: () => Result, isOneStep?: boolean): { readonly result: Result; readonly index: number };
   /** Ends all keys by one entry, whatever there is; what they leave is cleared away by upkeep. The answer waits for `index`. Only while serving. */
   endAllKeys(): { readonly removed: number; readonly index: number };
+  /** Logs the store's time and clock offset, and nothing else. Only while serving. */
+  logTime(): void;
   /** The version that a new value of a key with this tag takes, larger than all that it has had. */
   nextVersion(tag: number): number;
   /** Index of the last uncommitted change of something with this tag, 0 if there is none. */

@@ -8,10 +8,15 @@
 import { assertNever } from '../../base/assert.js';
 import { asDcacheError, DcacheError } from '../../base/errors.js';
 import type { Logger } from '../../base/log.js';
-import { COLLECTIONS_CLUSTER_VERSION, KEEPS_LARGE_CLUSTER_VERSION } from '../../cluster/cluster-version.js';
+import {
+  CLOCK_OFFSET_CLUSTER_VERSION,
+  COLLECTIONS_CLUSTER_VERSION,
+  KEEPS_LARGE_CLUSTER_VERSION,
+} from '../../cluster/cluster-version.js';
 import type { ClusterView } from '../../cluster/view.js';
 import type { Entry } from '../../raft/types.js';
 import { answerTo } from '../../service/ask.js';
+import type { LogTime } from '../../store/log-clock.js';
 import { sameRules, type MemoryRules } from '../../store/reclaim/memory-cap.js';
 import { isWrite, type KeyWrite, type KvReply, type KvRequest } from '../../store/requests.js';
 import { isScripted, noScripts, type ScriptEngine } from '../../store/scripts.js';
@@ -20,8 +25,8 @@ import type { KeyNews } from '../../store/watch/key-news.js';
 import type { Compression } from '../compression/compression.js';
 import type { ControlRequests } from '../control/control-options.js';
 import type { ControlEvent } from '../control/events.js';
-import { PacedClock } from '../runtime/scheduler.js';
 import { LongScripts } from '../data/long-scripts.js';
+import { RaftModeClock } from './raft-mode-clock.js';
 import { ReadPath, type PendingRead } from './read-path.js';
 import type { PendingRequest } from '../data/pending-request.js';
 import { lacksNodes, noLeaderError, RequestRouter, type RequestRouterParts } from '../data/request-router.js';
@@ -92,7 +97,7 @@ export class Router extends RequestRouter<RouterParts> {
   private readonly writes: WritePath;
   private readonly reads: ReadPath;
   private readonly scripts: ScriptPath | undefined;
-  private readonly clock: PacedClock;
+  private readonly clock: RaftModeClock;
   /** Of the last leader that this node has heard of. */
   private leaderTerm = 0;
   /** In which this process has proposed entries that may still be applied: it tells what they do to keys (I25). */
@@ -110,12 +115,15 @@ export class Router extends RequestRouter<RouterParts> {
 
   constructor(parts: RouterParts) {
     super(parts, HOUSEKEEPING_MS);
-    this.clock = new PacedClock(parts.wallMs, () => parts.scheduler.nowMs());
-    // Before it has taken over, it may know dictionaries that are dropped in the log (I22).
-    const pack = (write: KeyWrite): KeyWrite =>
-      this.hasTakenOver ? (parts.compression?.writes.of(write) ?? write) : write;
+    this.clock = new RaftModeClock(parts.stateMachine.store, {
+      wallMs: parts.wallMs,
+      monotonicMs: () => parts.scheduler.nowMs(),
+      mayLogOffset: () => (this.view?.clusterVersion ?? 0) >= CLOCK_OFFSET_CLUSTER_VERSION,
+    });
+    const { store } = parts.stateMachine;
+    const pack = (write: KeyWrite): KeyWrite => parts.compression?.writes.of(write) ?? write;
     this.writes = new WritePath(parts.pieceSizes, pack, (request, reply) =>
-      parts.news?.onWrite(request, reply, parts.stateMachine.store.timeMs),
+      parts.news?.onWrite(request, reply, store.timeMs - store.clockOffsetMs),
     );
     this.reads = new ReadPath((read) => this.answer(read));
     const { scripts: engine, stateMachine } = parts;
@@ -123,8 +131,7 @@ export class Router extends RequestRouter<RouterParts> {
       engine &&
       new ScriptPath({
         engine,
-        read: (read) => stateMachine.store.read(read, this.leaderTimeMs()),
-        timeMs: () => this.leaderTimeMs(),
+        read: (read) => stateMachine.store.read(read, this.readTimeMs()),
         long: new LongScripts(parts.scheduler, () => this.flushLater()),
         nextIndex: () => stateMachine.appliedIndex + 1,
         knowsCollections: () => stateMachine.store.memoryRules.knowsCollections === true,
@@ -355,10 +362,12 @@ export class Router extends RequestRouter<RouterParts> {
 
   private takeProposals(): Proposal[] {
     const { scripts, writes } = this;
-    if (writes.isHeldUp || this.isWithinEntry) return [];
+    // Until it has taken over, a leader knows neither the clock offset (I34) nor which dictionaries the log has dropped (I22).
+    if (!this.hasTakenOver || writes.isHeldUp || this.isWithinEntry) return [];
     if (scripts?.isOvertaken === true && (writes.isUnderWay || this.upkeep !== undefined)) return [];
-    scripts?.run();
-    return writes.takeProposals(() => this.batchHeader());
+    const now = this.leaderTime();
+    scripts?.run(now);
+    return writes.takeProposals(() => this.batchHeader(now));
   }
 
   /** Nobody waits for it: it travels with the next requests, if they come soon. */
@@ -390,7 +399,7 @@ export class Router extends RequestRouter<RouterParts> {
 
   private answer(read: PendingRead): void {
     if (read.settled) return;
-    const reply = this.parts.stateMachine.store.read(read.request, this.leaderTimeMs());
+    const reply = this.parts.stateMachine.store.read(read.request, this.readTimeMs());
     read.done(this.writes.misses.answer(read.request, reply));
   }
 
@@ -411,22 +420,25 @@ export class Router extends RequestRouter<RouterParts> {
   private maybeProposeUpkeep(): void {
     const repacking = this.parts.compression?.repacking;
     if (!this.leads()) return repacking?.onFollowing();
+    if (!this.hasTakenOver) return;
     if (this.upkeep !== undefined || this.untaken >= MAX_UNTAKEN || this.writes.isHeldUp || this.isWithinEntry) return;
     const { store } = this.parts.stateMachine;
-    const isDue = store.upkeepDueMs <= this.leaderTimeMs() || !sameRules(store.memoryRules, this.memoryRules);
+    const now = this.leaderTime();
+    const isDue = this.clock.isEntryDue(now) || !sameRules(store.memoryRules, this.memoryRules);
     const repacked = repacking?.next();
     if (!isDue && repacked === undefined) return;
-    const proposal = this.writes.proposeUpkeep(this.batchHeader(), repacked ?? []);
+    const proposal = this.writes.proposeUpkeep(this.batchHeader(now), repacked ?? []);
     this.upkeep = { ticket: proposal.ticket, term: this.view?.term ?? 0, index: undefined };
     this.submit({ proposals: [proposal], reads: [], applied: 0 });
   }
 
   /** Replicas decide alike, so what this node knows alone goes into the log before anything is decided on it. */
-  private batchHeader(): BatchHeader {
+  private batchHeader({ timeMs, clockOffsetMs }: LogTime): BatchHeader {
     const { store } = this.parts.stateMachine;
     const { memoryRules } = this;
     return {
-      timeMs: this.leaderTimeMs(),
+      timeMs,
+      clockOffsetMs,
       memoryRules: sameRules(store.memoryRules, memoryRules) ? undefined : memoryRules,
       readMarks: store.takeReadMarks(),
     };
@@ -443,8 +455,14 @@ export class Router extends RequestRouter<RouterParts> {
     };
   }
 
-  private leaderTimeMs(): number {
-    return this.clock.timeMs(this.parts.stateMachine.store.timeMs);
+  /** Only for a leader that has taken over. */
+  private leaderTime(): LogTime {
+    return this.clock.ofLeader(this.parts.stateMachine.appliedTerm);
+  }
+
+  /** The log time from which reads count remaining TTLs. */
+  private readTimeMs(): number {
+    return this.hasTakenOver ? this.leaderTime().timeMs : this.clock.ofFollower();
   }
 
   private leads(): boolean {

@@ -10,6 +10,7 @@ import type { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import type { ReadKey } from '../../store/draft-store.js';
 import { withLastDeletes } from '../../store/last-deletes.js';
+import type { LogTime } from '../../store/log-clock.js';
 import { type Caller, type KeyEvent, type KvReply, type KvRequest, requestBytes } from '../../store/requests.js';
 import { isLongScript, type ScriptedTransaction, type ScriptEngine } from '../../store/scripts.js';
 import type { LongScripts } from '../data/long-scripts.js';
@@ -23,8 +24,6 @@ export interface ScriptPathParts {
   /** Of the entry that will be applied next. */
   nextIndex(): number;
   readonly read: ReadKey;
-  /** The leader's word for what time it is. */
-  readonly timeMs: () => number;
   /** As the store's `MemoryRules` say. */
   knowsCollections(): boolean;
   /** Ahead of the writes that wait to be proposed. */
@@ -68,24 +67,26 @@ export class ScriptPath {
     return this.waiting.splice(0);
   }
 
-  /** Runs those whose keys are free. */
-  run(): void {
+  /** Runs those whose keys are free. @param now the time of the batch in which their effects will be proposed */
+  run(now: LogTime): void {
     if (this.waiting.length === 0) return;
     this.overtaken = false;
     // What it has done has to be first in the log.
-    if (this.goOnWithLong()) return;
-    for (const group of this.takeGroups()) this.runTogether(group);
+    if (this.goOnWithLong(now)) return;
+    for (const group of this.takeGroups()) this.runTogether(group, now.timeMs - now.clockOffsetMs);
   }
 
   /** Whether what a long script has done has been proposed. */
-  private goOnWithLong(): boolean {
-    const { engine, read, timeMs, long } = this.parts;
+  private goOnWithLong({ timeMs, clockOffsetMs }: LogTime): boolean {
+    const { engine, read, long } = this.parts;
     const pending = this.waiting.find(
       ({ request, settled }) => isLongScript(request) && !settled && !long.holdsUp(request),
     );
     if (pending === undefined) return false;
     const { request } = pending;
-    const done = long.take(pending, request, () => engine.beginLong(request, read, timeMs()));
+    const done = long.take(pending, request, clockOffsetMs, () =>
+      engine.beginLong(request, read, timeMs - clockOffsetMs),
+    );
     if (done === undefined) return false;
     this.waiting = this.waiting.filter((each) => each !== pending);
     const { told, unchanged, requests, events = [] } = done;
@@ -135,9 +136,9 @@ export class ScriptPath {
     return groups;
   }
 
-  private runTogether({ keys, scripts }: Group): void {
-    const { engine, read, timeMs } = this.parts;
-    engine.begin(read, timeMs(), undefined, this.parts.knowsCollections());
+  private runTogether({ keys, scripts }: Group, wallMs: number): void {
+    const { engine, read } = this.parts;
+    engine.begin(read, wallMs, undefined, this.parts.knowsCollections());
     const answers: KvReply[] = [];
     const events: KeyEvent[] = [];
     for (const [place, pending] of scripts.entries()) {
@@ -145,7 +146,7 @@ export class ScriptPath {
       const reply: KvReply = { type: 'transaction', replies: [], told: answer.told };
       if (answer.isStopped) {
         pending.done(reply);
-        return this.runTogether({ keys, scripts: scripts.toSpliced(place, 1) });
+        return this.runTogether({ keys, scripts: scripts.toSpliced(place, 1) }, wallMs);
       }
       answers.push(reply);
       for (const event of answer.events ?? []) events.push(event);
@@ -156,7 +157,7 @@ export class ScriptPath {
     if (scripts.length > 1 && requestBytes(request) > LIMITS.maxTransactionBytes) {
       const half = scripts.length >> 1;
       this.waiting.unshift(...scripts.slice(half));
-      return this.runTogether({ keys, scripts: scripts.slice(0, half) });
+      return this.runTogether({ keys, scripts: scripts.slice(0, half) }, wallMs);
     }
     this.propose({ keys, scripts }, request, answers);
   }

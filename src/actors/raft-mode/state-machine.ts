@@ -103,9 +103,10 @@ export class StateMachine {
 
   private decideWrites({ index, data }: Entry): Begun {
     const { store } = this;
-    const { timeMs, memoryRules, readMarks, writes } = decodeWriteBatch(data);
+    const { timeMs, clockOffsetMs = 0, memoryRules, readMarks, writes } = decodeWriteBatch(data);
     if (memoryRules !== undefined) store.setMemoryRules(memoryRules);
     store.applyReadMarks(readMarks);
+    store.clockOffsetMs = clockOffsetMs;
     store.advanceTime(timeMs);
     let deletes: LastDeletes | undefined;
     const replies = writes.map((write, place): WriteReply | undefined => {

@@ -79,6 +79,8 @@ export interface ValueKeys {
   };
   /** The store's clock. */
   readonly timeMs: number;
+  /** What is added to an absolute time of a client to get a time of the store's clock (log-clock.ts). */
+  readonly clockOffsetMs: number;
   /** What the key has now. */
   find(key: Uint8Array): Present | undefined;
   /** As `find`, for a command that looks at the value. Throws WRONG_TYPE if it is that of a hash. */

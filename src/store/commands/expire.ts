@@ -29,7 +29,7 @@ export const expire = {
     const before = returnValue === true ? keys.findString(key) : keys.find(key);
     const value = returnValue !== true ? {} : { value: before === undefined ? null : segments.entry.copyOfValue() };
     if (before === undefined) return { type: 'expire', changed: false, applied: false, ...value };
-    const expiresAtMs = expiryOf(lifetime, before, timeMs);
+    const expiresAtMs = expiryOf(lifetime, before, keys);
     const applied = mayEndAt(conditions, before.expiresAtMs, expiresAtMs);
     if (!applied || expiresAtMs === before.expiresAtMs) return { type: 'expire', changed: false, applied, ...value };
     const changed =

@@ -15,7 +15,7 @@ import { decodeQuestion, encodeQuestion } from '../hashes/hash-codec.js';
 import { HashDraft } from '../hashes/hash-draft.js';
 import type { StoredHash } from '../hashes/hash-store.js';
 import type { KeyReadCommand } from './command.js';
-import { timeLeftMs } from './write-options.js';
+import { timeLeftMs, wallExpiry } from './write-options.js';
 
 const KIND = { get: 15, inspect: 16, 'get-hash': 20 } as const;
 /** Of a value, both ways. */
@@ -106,7 +106,7 @@ export const inspect = {
     const { version } = present;
     const ttlMs = timeLeftMs(present.expiresAtMs, nowMs);
     const { valueBytes, collection } = keys.segments.entry;
-    const expiresAtMs = ttlMs === null ? null : present.expiresAtMs;
+    const expiresAtMs = wallExpiry(present.expiresAtMs, keys.clockOffsetMs);
     // Written out: scripts ask this of every key, and objects that are spread are slow.
     const [type, found] = ['inspect', true] as const;
     if (collection === undefined) return { type, found, version, valueBytes, ttlMs, expiresAtMs };

@@ -34,7 +34,7 @@ export const set = {
     const old = returnOld && before !== undefined ? keys.segments.entry.copyOfValue() : null;
     if (!conditionHolds(condition, before)) return { type: 'set', applied: false, version: before?.version ?? 0, old };
     const { timeMs } = keys;
-    const expiresAtMs = expiryOf(lifetime, before, timeMs);
+    const expiresAtMs = expiryOf(lifetime, before, keys);
     if (expiresAtMs <= timeMs) {
       if (run !== undefined) keys.segments.dropRun(run);
       keys.segments.delete(key, timeMs);

@@ -18,7 +18,7 @@ import {
 import type { Keyspace, RequestOf, WriteCommand } from './command.js';
 import { carryOutAll, costOfRuns } from './hash-runs.js';
 import { KEY_COMMAND_OF_KIND, keyCommandOf } from './key-commands.js';
-import type { Present } from './write-options.js';
+import { type Present, wallExpiry } from './write-options.js';
 
 const KIND = 14;
 /** From cluster version 5 on. */
@@ -68,7 +68,7 @@ export const transaction = {
       const ofOthers = recordsBytes(others, bytesOf);
       room.promise(bytes + ofOthers, ofOthers);
     } else if (cap.isLimited) keys.segments.admitGrowth(growthBytes(requests, bytesOf));
-    if (!unchanged.every((seen) => isUnchanged(seen, keys.find(seen.key))))
+    if (!unchanged.every((seen) => isUnchanged(seen, keys.find(seen.key), keys.clockOffsetMs)))
       return { type: 'transaction', replies: null };
     // Replicas of release 0.2.0 may refuse a part for want of memory, and all have to decide alike.
     const replies = cap.knowsCollections ? room.asPromised(() => carryOutAll(keys, all)) : carryOutAll(keys, all);
@@ -177,9 +177,13 @@ function fieldsAnswered(keys: Keyspace, request: KeyRequest): number {
 }
 
 /** Whether a key is still as `seen`: a change of its time to live alone counts as well. */
-export function isUnchanged({ version, expiresAtMs }: SeenKey, now: Present | undefined): boolean {
+export function isUnchanged(
+  { version, expiresAtMs }: SeenKey,
+  now: Present | undefined,
+  clockOffsetMs: number,
+): boolean {
   if (now === undefined) return version === 0;
-  return now.version === version && now.expiresAtMs === (expiresAtMs ?? Infinity);
+  return now.version === version && wallExpiry(now.expiresAtMs, clockOffsetMs) === expiresAtMs;
 }
 
 function recordsBytes(requests: readonly KeyRequest[], bytesOf: (key: Uint8Array) => number | undefined): number {

@@ -3,6 +3,7 @@ import { assertNever } from '../../base/assert.js';
 import { type ByteReader, MalformedBytes } from '../../base/byte-reader.js';
 import type { ByteWriter } from '../../base/byte-writer.js';
 import { LIMITS } from '../../base/limits.js';
+import type { LogTime } from '../log-clock.js';
 import { MAX_48_BITS } from '../record.js';
 import { ALWAYS, checkWhole, type Condition, FOREVER, type Lifetime, type LifetimeCondition } from '../requests.js';
 
@@ -20,17 +21,17 @@ export function checkLifetime(lifetime: Lifetime): void {
   if (lifetime.type === 'until') checkWhole('the end in ms since 1970', lifetime.atMs, 0, Number.MAX_SAFE_INTEGER);
 }
 
-/** When a key written at `timeMs` of the log stops existing; Infinity: never. */
-export function expiryOf(lifetime: Lifetime, before: Present | undefined, timeMs: number): number {
+/** The log time at which a key that is written at `now` expires; Infinity: never. */
+export function expiryOf(lifetime: Lifetime, before: Present | undefined, now: LogTime): number {
   switch (lifetime.type) {
     case 'forever':
       return Infinity;
     case 'keep':
       return before?.expiresAtMs ?? Infinity;
     case 'ttl':
-      return timeMs + lifetime.ttlMs;
+      return now.timeMs + lifetime.ttlMs;
     case 'until':
-      return lifetime.atMs;
+      return lifetime.atMs + now.clockOffsetMs;
     default:
       return assertNever(lifetime, 'lifetime');
   }
@@ -63,6 +64,11 @@ function holdsForEnd(condition: LifetimeCondition, beforeMs: number, afterMs: nu
 /** Null for ever. At least 1: a key whose time has run out by this node's clock exists until the log says otherwise. */
 export function timeLeftMs(expiresAtMs: number, nowMs: number): number | null {
   return expiresAtMs === Infinity ? null : Math.max(1, expiresAtMs - nowMs);
+}
+
+/** The expiry time of a key as clients see it: by the wall clock, and null if it has none. */
+export function wallExpiry(expiresAtMs: number, clockOffsetMs: number): number | null {
+  return expiresAtMs === Infinity ? null : Math.max(1, expiresAtMs - clockOffsetMs);
 }
 
 /** As records have it: 0 for ever, else at most what their 48 bits hold. */

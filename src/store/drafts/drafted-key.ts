@@ -23,6 +23,8 @@ export type ReadKey = (request: Extract<KeyRequest, { readonly type: 'get' | 'in
 export class DraftedKey implements ValueKeys {
   readonly seen: SeenKey;
   readonly timeMs: number;
+  /** A draft has only wall-clock times: it reads and writes the store as a client does. */
+  readonly clockOffsetMs = 0;
   /** A number: the length of the stored string, which nobody has read yet. Undefined: the key does not exist. */
   content: Uint8Array | number | DraftedFields | undefined;
   /** Infinity: never. */

@@ -8,7 +8,7 @@ const DELETED: Happening = ['g', 'del'];
 const OF_STRINGS = { increment: 'incrby', add: 'incrbyfloat', append: 'append', overwrite: 'setrange' } as const;
 const OF_HASHES = { set: 'hset', remove: 'hdel', increment: 'hincrby', add: 'hincrbyfloat' } as const;
 
-/** In their order; none for what has changed nothing. Keys are borrowed from the request. @param nowMs at which it was decided */
+/** In their order; none for what has changed nothing. Keys are borrowed from the request. @param nowMs the wall-clock time at which it was decided */
 export function eventsOf(request: KvRequest, reply: KvReply | undefined, nowMs: number): readonly KeyEvent[] {
   if (reply === undefined || reply.type === 'rejected' || !('key' in request)) return [];
   if (request.type === 'transaction') {

@@ -21,6 +21,7 @@ import { CLUSTER, member } from '../../cluster/some-members.js';
 import { MemorySnapshotFiles } from '../../support/memory-snapshot-files.js';
 import { VirtualScheduler } from '../../support/virtual-scheduler.js';
 import { waitFor } from '../../support/wait-for.js';
+import { firstEntryOf } from './first-entry.js';
 
 const JOBS = 5_000;
 const LAST_JOB = `job${JOBS}`;
@@ -75,7 +76,11 @@ beforeEach(async () => {
     onSnapshotWritten: (written) => (snapshotIndex = written?.index),
     onFailure: (error) => expect.unreachable(String(error)),
   });
-  side.onEvents([{ type: 'view', view: LEADING }]);
+  log.push(firstEntryOf(1, 1));
+  side.onEvents([
+    { type: 'view', view: LEADING },
+    { type: 'committed', entries: [...log] },
+  ]);
   for (let i = 1; i <= JOBS; i++) ask(set(`job${i}`));
   ask(set('other'));
   await commit();

@@ -10,6 +10,7 @@ import { MapStore } from '../../oracle/map-store.js';
 import { NO_CAP } from '../../../src/store/reclaim/memory-cap.js';
 import { ALWAYS, FOREVER, type KvReply, type KvRequest } from '../../../src/store/requests.js';
 import { VirtualScheduler } from '../../support/virtual-scheduler.js';
+import { firstEntryOf } from './first-entry.js';
 
 const REPLY: KvReply = { type: 'set', applied: true, version: 1, old: null };
 const SET: KvRequest = {
@@ -94,6 +95,7 @@ beforeEach(() => {
 
 test('a write that came to the leader too late goes to the new one, though its view was here before the refusal', async () => {
   node.router.onEvent({ type: 'view', view: ledBy(1) });
+  node.router.onEvent({ type: 'committed', entries: [firstEntryOf(1, 1)] });
   const write = await node.set();
   const ticket = node.submitted[0]?.requests.proposals[0]?.ticket ?? 0;
   node.router.onEvent({ type: 'view', view: ledBy(2) });
@@ -105,6 +107,7 @@ test('a write that came to the leader too late goes to the new one, though its v
 
 test('while the control side takes nothing, writes wait here, and are definitely not done when their time is up', async () => {
   node.router.onEvent({ type: 'view', view: ledBy(1) });
+  node.router.onEvent({ type: 'committed', entries: [firstEntryOf(1, 1)] });
   const writes = [];
   for (let turn = 0; turn < 100; turn++) writes.push(await node.set());
   expect(node.proposals).toBeLessThan(50);
@@ -115,6 +118,7 @@ test('while the control side takes nothing, writes wait here, and are definitely
 
 test('what waited goes on when the control side has taken something', async () => {
   node.router.onEvent({ type: 'view', view: ledBy(1) });
+  node.router.onEvent({ type: 'committed', entries: [firstEntryOf(1, 1)] });
   for (let turn = 0; turn < 100; turn++) await node.set();
   const before = node.submitted.length;
   node.submitted[0]?.take();

@@ -9,7 +9,7 @@ import { DcacheError } from '../../../src/base/errors.js';
 import type { NodeId } from '../../../src/base/ids.js';
 import { NULL_LOGGER } from '../../../src/base/log.js';
 import { NULL_METRICS } from '../../../src/base/metrics.js';
-import { KEEPS_LARGE_CLUSTER_VERSION } from '../../../src/cluster/cluster-version.js';
+import { CLOCK_OFFSET_CLUSTER_VERSION, KEEPS_LARGE_CLUSTER_VERSION } from '../../../src/cluster/cluster-version.js';
 import { NO_DICTIONARIES } from '../../../src/cluster/dictionaries.js';
 import type { ClusterView } from '../../../src/cluster/view.js';
 import { ValuePacker } from '../../../src/compression/value-packer.js';
@@ -22,6 +22,7 @@ import { ALWAYS, FOREVER, type KvReply, type KvRequest } from '../../../src/stor
 import { CLUSTER, member } from '../../cluster/some-members.js';
 import { headerAt } from '../../support/batch-header.js';
 import { VirtualScheduler } from '../../support/virtual-scheduler.js';
+import { firstEntryOf } from './first-entry.js';
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 const set = (value: string, changed: object = {}): KvRequest => {
@@ -142,6 +143,12 @@ async function commit(
   await scheduler.settle();
 }
 
+/** Makes this node the leader, and applies the first entry of its term. */
+function lead(term = 1): void {
+  router.onEvent({ type: 'view', view: { ...LEADING, term } });
+  router.onEvent({ type: 'committed', entries: [firstEntryOf(term, ++applied)] });
+}
+
 const valueNow = async (): Promise<unknown> => {
   const read = execute(GET);
   const [ticket = 0] = (await turn()).reads;
@@ -151,21 +158,30 @@ const valueNow = async (): Promise<unknown> => {
 };
 
 describe('a node that leads', () => {
-  beforeEach(() => router.onEvent({ type: 'view', view: LEADING }));
+  beforeEach(() => lead());
 
-  test('compresses values when it has applied what leaders before it have logged (I22)', async () => {
+  test('proposes and compresses only when it has applied what earlier leaders have logged (I22, I34)', async () => {
     packer.take([{ number: 1, bytes: bytes('a-'.repeat(40)) }], 1);
-    const isPacked = async (): Promise<boolean> => {
-      execute(set('a-'.repeat(60)));
-      const [proposal] = (await turn()).proposals;
-      const [write] = decodeWriteBatch(proposal?.data ?? new Uint8Array()).writes;
-      return write?.type === 'set' && write.isPacked === true;
-    };
-    expect(await isPacked()).toBe(false);
-    router.onEvent({ type: 'committed', entries: [{ term: 1, index: 1, type: 'normal', data: new Uint8Array() }] });
-    expect(await isPacked()).toBe(true);
     router.onEvent({ type: 'view', view: { ...LEADING, term: 3 } });
-    expect(await isPacked()).toBe(false);
+    execute(set('a-'.repeat(60)));
+    await scheduler.advance(200);
+    expect((await turn()).proposals).toEqual([]);
+    router.onEvent({ type: 'committed', entries: [firstEntryOf(3, ++applied)] });
+    const [proposal] = (await turn()).proposals;
+    expect(decodeWriteBatch(proposal?.data ?? new Uint8Array()).writes).toMatchObject([{ isPacked: true }]);
+  });
+
+  test('logs a clock offset only from the cluster version that knows it (I34)', async () => {
+    const offsetOfNextBatch = async (): Promise<number | undefined> => {
+      execute(set('1'));
+      const [proposal] = (await turn()).proposals;
+      return decodeWriteBatch(proposal?.data ?? new Uint8Array()).clockOffsetMs;
+    };
+    expect(await offsetOfNextBatch()).toBeUndefined();
+    wallMs -= 60_000;
+    expect(await offsetOfNextBatch()).toBeUndefined();
+    router.onEvent({ type: 'view', view: { ...LEADING, clusterVersion: CLOCK_OFFSET_CLUSTER_VERSION } });
+    expect(await offsetOfNextBatch()).toBe(60_000);
   });
 
   test('proposes the writes of a turn together and answers them when they are applied', async () => {
@@ -271,7 +287,8 @@ describe('a node that leads', () => {
     if (write !== undefined) await commit(write);
     await scheduler.advance(200);
     expect((await turn()).proposals).toEqual([]);
-    router.onEvent({ type: 'view', view: { ...LEADING, term: 3 } });
+    lead(3);
+    wallMs += 1_000;
     await scheduler.advance(200);
     expect((await turn()).proposals).toHaveLength(1);
   });
@@ -295,7 +312,8 @@ describe('a node that leads', () => {
     await scheduler.advance(200);
     const proposals = (await turn()).proposals;
     expect(proposals.map(({ data }) => decodeWriteBatch(data))).toEqual([
-      { ...headerAt(wallMs), memoryRules, writes: [] },
+      // The log time keeps its pace until the first upkeep, although the wall clock of this test stands still.
+      { ...headerAt(wallMs + 50), memoryRules, writes: [] },
     ]);
     for (const proposal of proposals) await commit(proposal);
     execute(set('1'));
@@ -377,7 +395,7 @@ describe('without a leader', () => {
     const [write, read] = [execute(set('1')), execute(GET)];
     await turn();
     expect([write.outcome, read.outcome]).toEqual([undefined, undefined]);
-    router.onEvent({ type: 'view', view: LEADING });
+    lead();
     const { proposals, reads } = await turn();
     expect([proposals.length, reads.length]).toEqual([1, 1]);
   });
@@ -419,7 +437,7 @@ describe('without a leader', () => {
 
 describe('a node that stops', () => {
   test('accepts nothing more, answers what it has accepted, and is drained then', async () => {
-    router.onEvent({ type: 'view', view: LEADING });
+    lead();
     const write = execute(set('1'));
     const { proposals } = await turn();
     let drained = false;
@@ -442,7 +460,7 @@ describe('a node that stops', () => {
   });
 
   test('at the end tells apart what may be done from what is not', async () => {
-    router.onEvent({ type: 'view', view: LEADING });
+    lead();
     const [write, read] = [execute(set('1')), execute(GET)];
     await turn();
     router.stop();

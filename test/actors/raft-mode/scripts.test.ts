@@ -17,6 +17,7 @@ import { KeyWatch } from '../../../src/store/watch/key-watch.js';
 import { CLUSTER, member } from '../../cluster/some-members.js';
 import { longIncrement, scripted, toldBy } from '../../redis/scripts/empty-cache.js';
 import { VirtualScheduler } from '../../support/virtual-scheduler.js';
+import { firstEntryOf } from './first-entry.js';
 
 const K = { keys: ['k'] };
 const INCR = "return redis.call('INCR', KEYS[1])";
@@ -51,6 +52,7 @@ beforeEach(() => {
     submit: (requests) => submitted.push(requests),
   });
   router.onEvent({ type: 'view', view: LEADING });
+  router.onEvent({ type: 'committed', entries: [firstEntryOf(1, ++applied)] });
 });
 
 /** Its outcome, undefined while it is open. */

@@ -112,6 +112,7 @@ const someEntry = fc
       keys: 5,
       expiringBytes: 0,
       largeValues: 1,
+      clockOffsetMs: 3_600_000,
       liveFrom: 3,
       marked: NONE_MARKED,
     });

@@ -53,8 +53,8 @@ export const ECC_MUTATIONS = [
     world: 'group',
     breaks: 'I23: what a flush has ended stays gone, whoever leads',
     file: 'src/replication/entry-codec.ts',
-    find: 'liveFrom: readLiveFrom(reader),',
-    put: 'liveFrom: 0 * readLiveFrom(reader),',
+    find: 'liveFrom: readOptional(reader, LIVE_FROM),',
+    put: 'liveFrom: 0 * readOptional(reader, LIVE_FROM),',
   },
   {
     name: 'flush-over-before-all-is-cleared',
@@ -417,9 +417,16 @@ export const ECC_MUTATIONS = [
   {
     name: 'partition-waits-for-the-wall-clock',
     breaks: 'time goes on at its pace after the wall clock was ahead and has been set right',
-    file: 'src/actors/ecc/local-group.ts',
-    find: 'clock.timeMs(primary.store.clockMs)',
-    put: 'Math.max(this.parts.wallMs(), primary.store.clockMs + 0 * clock.timeMs(0))',
+    file: 'src/actors/ecc/partition/partition-clock.ts',
+    find: 'return Math.max(timeMs, store.clockMs);',
+    put: 'return Math.max(this.deps.wallMs(), store.clockMs);',
+  },
+  {
+    name: 'absolute-time-without-offset',
+    breaks: 'I34: an absolute time is stored plus the clock offset',
+    file: 'src/store/commands/write-options.ts',
+    find: 'lifetime.atMs + now.clockOffsetMs',
+    put: 'lifetime.atMs',
   },
   {
     name: 'data-link-to-another-cluster',

@@ -215,9 +215,16 @@ export const MUTATIONS = [
   {
     name: 'expiry-waits-for-the-wall-clock',
     breaks: 'time goes on at its pace after the wall clock was ahead and has been set right',
-    file: 'src/actors/runtime/scheduler.ts',
-    find: 'Math.max(this.wallMs(), pacedMs, logMs)',
-    put: 'Math.max(this.wallMs(), logMs)',
+    file: 'src/store/log-clock.ts',
+    find: 'return Math.floor(this.lastMs);',
+    put: 'return wallMs;',
+  },
+  {
+    name: 'clock-offset-not-applied',
+    breaks: 'I34: every batch sets the clock offset of the store',
+    file: 'src/actors/raft-mode/state-machine.ts',
+    find: 'store.clockOffsetMs = clockOffsetMs;',
+    put: '',
   },
   {
     name: 'stranger-taken-for-a-peer',

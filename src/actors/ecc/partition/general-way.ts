@@ -35,7 +35,7 @@ export class GeneralWay {
   private readonly fetched = new WeakMap<PendingRequest, readonly number[]>();
 
   constructor(parts: PartitionServiceParts, service: Serving) {
-    const { position, primary, repacking, decisions, rebuilder, scheduler, logger, wallMs, largestWriteBytes } = parts;
+    const { position, primary, repacking, decisions, rebuilder, scheduler, logger, clock, largestWriteBytes } = parts;
     this.parts = parts;
     this.service = service;
     this.flushes = new PartitionFlush(parts, service);
@@ -45,13 +45,13 @@ export class GeneralWay {
     this.checks = new CollectionChecks(primary, attemptLater);
     this.oldValues = new OldValues(primary, sizes, attemptLater);
     this.uploads = new LargeWrites({
-      ...{ primary, decisions, scheduler, wallMs },
+      ...{ primary, decisions, scheduler, clock },
       sizes,
       change: (work) => service.change(work),
       goOn: (pending) => this.attempt(pending),
     });
     this.upkeep = new PartitionUpkeep({
-      ...{ position, primary, repacking, rebuilder, scheduler, logger, wallMs },
+      ...{ position, primary, repacking, rebuilder, scheduler, logger, clock },
       packValue: (key, value) => parts.packValue(key, value),
       onMadeRoom: (movedBytes, evictions) => parts.onMadeRoom(movedBytes, evictions),
       hasEnded: () => service.hasEnded,
@@ -83,7 +83,7 @@ export class GeneralWay {
   }
 
   attempt(pending: PendingRequest, hasFetched = false): void {
-    const { primary, decisions, wallMs } = this.parts;
+    const { primary, decisions, clock } = this.parts;
     if (pending.settled) return;
     if (this.service.hasEnded) return this.parts.giveBack(pending);
     const request = this.scripts.withKeysNeeded(pending);
@@ -97,7 +97,7 @@ export class GeneralWay {
       case 'scan':
         return this.scan(pending, request, hasFetched);
       case 'count':
-        return this.service.respond(pending, decisions.read(request, wallMs()), primary.lastIndex, false);
+        return this.service.respond(pending, decisions.read(request, clock.timeMs()), primary.lastIndex, false);
       case 'flush':
         return this.flushes.flush(pending);
       default:
@@ -106,7 +106,7 @@ export class GeneralWay {
   }
 
   private decide(pending: PendingRequest, request: KeyedRequest): void {
-    const { primary, decisions, wallMs } = this.parts;
+    const { primary, decisions, clock } = this.parts;
     primary.store.cap.knowsCollections ||= this.parts.knowsCollections();
     const check = this.checks.of(pending, request);
     if (check === 'under way') return;
@@ -118,7 +118,7 @@ export class GeneralWay {
       return this.service.rebuild(pending, all, () => this.attempt(pending));
     }
     const { store } = primary;
-    const nowMs = wallMs();
+    const nowMs = clock.timeMs();
     if (isScripted(pending.request)) return this.scripts.run(pending, pending.request, nowMs);
     if (isWrite(request)) {
       const whole = this.uploads.asSet(pending, request, nowMs);
@@ -164,12 +164,12 @@ export class GeneralWay {
 
   /** @param hasFetched what the page needs was fetched once: now it may be a short one. */
   private scan(pending: PendingRequest, request: ScanRequest, hasFetched = false): void {
-    const { primary, decisions, wallMs } = this.parts;
+    const { primary, decisions, clock } = this.parts;
     this.upkeep.step(); // what is over and left out must be gone for a later primary as well (I2)
     try {
       const needed = decisions.segmentsNeeded(hasFetched ? { ...request, limit: 1 } : request);
       if (needed.length > 0) return this.service.rebuild(pending, needed, () => this.attempt(pending, true));
-      this.service.respond(pending, decisions.read(request, wallMs()), primary.lastIndex, false);
+      this.service.respond(pending, decisions.read(request, clock.timeMs()), primary.lastIndex, false);
     } catch (error) {
       if (!(error instanceof MalformedBytes)) throw error;
       pending.failed(new DcacheError('INVALID_ARGUMENT', error.message, { cause: error }));
@@ -208,7 +208,7 @@ export class GeneralWay {
     if (request.type === 'transaction') this.parts.holds?.recallsFor(request);
     if (!this.service.news.watch.wantsEvents) return;
     const { lastIndex, commitIndex } = this.parts.primary;
-    this.service.news.onWrite(request, reply, nowMs);
+    this.service.news.onWrite(request, reply, nowMs - this.parts.primary.store.clockOffsetMs);
     this.service.news.onLogged(lastIndex);
     this.service.news.onCommitted(commitIndex);
   }

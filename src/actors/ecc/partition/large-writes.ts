@@ -15,13 +15,14 @@ import type { PendingRequest } from '../../data/pending-request.js';
 import type { PieceSizes } from '../../data/piece-sizes.js';
 import type { Scheduler } from '../../runtime/scheduler.js';
 import type { LedPartition } from '../replica.js';
+import type { PartitionClock } from './partition-clock.js';
 
 export interface LargeWritesParts {
   readonly primary: Pick<LedPartition, 'store'>;
   readonly decisions: { finish(request: ValueWrite, run: FragmentRun): WriteReply };
   readonly scheduler: Scheduler;
   readonly sizes: PieceSizes;
-  readonly wallMs: () => number;
+  readonly clock: Pick<PartitionClock, 'timeMs'>;
   /** PartitionService.change. */
   change<Result>(work: () => Result): { readonly result: Result };
   /** Takes up the request again, which may be waiting for the partition to serve. */
@@ -173,7 +174,7 @@ export class LargeWrites {
     const { request } = pending;
     let run = this.runs.get(pending);
     if (run === undefined && 'key' in request) {
-      run = store.beginRun(request.key, value.length, this.parts.wallMs());
+      run = store.beginRun(request.key, value.length, this.parts.clock.timeMs());
       this.runs.set(pending, run);
     }
     if (run === undefined) return;

@@ -44,7 +44,7 @@ export class PartitionFlush {
 
   /** Removes the keys from `fromTag` on, a chunk a turn. `removed` are gone by the entries up to `index`. */
   private flushFrom(pending: PendingRequest, fromTag: number, removed: number, index: number): void {
-    const { primary, decisions, wallMs, slices } = this.parts;
+    const { primary, decisions, clock, slices } = this.parts;
     if (pending.settled) return;
     if (this.service.hasEnded) return this.service.giveUp(pending);
     const goOn = (tag: number, total: number, last: number) => (): void => this.flushFrom(pending, tag, total, last);
@@ -54,7 +54,7 @@ export class PartitionFlush {
     decisions.forgetMisses();
     const { result, index: last } = this.service.change(() => {
       const step = removeKeys(store, fromTag, FLUSH_KEYS, databaseIn(pending));
-      store.tick(wallMs(), FLUSH_CLEANING_BYTES);
+      store.tick(clock.timeMs(), FLUSH_CLEANING_BYTES);
       return step;
     });
     if (last > 0 && !pending.exposed) {

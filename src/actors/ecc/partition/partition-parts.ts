@@ -15,6 +15,7 @@ import type { SegmentRebuilder } from '../ports.js';
 import type { ReadConfirmation } from '../read-confirmation.js';
 import type { LedPartition } from '../replica.js';
 import type { Decisions } from './decisions.js';
+import type { PartitionClock } from './partition-clock.js';
 
 export interface PartitionServiceParts {
   readonly position: number;
@@ -40,8 +41,8 @@ export interface PartitionServiceParts {
   /** How large values are cut; by LIMITS if left out. */
   readonly pieceSizes?: PieceSizes | undefined;
   readonly logger: Logger;
-  /** Wall clock, ms since 1970: what decides on expiry. */
-  readonly wallMs: () => number;
+  /** Decides what has expired. */
+  readonly clock: Pick<PartitionClock, 'timeMs' | 'maybeLogTime'>;
   /** The most that a write may ever cost at this node. */
   readonly largestWriteBytes: () => number;
   /** Cleaning has written `movedBytes` once more, `evictions` values have been ended to make room. */

@@ -84,11 +84,16 @@ export class PartitionScripts {
       return decisions.read(part, nowMs);
     };
     const isLong = isLongScript(request);
+    const { clockOffsetMs } = this.parts.primary.store;
+    const wallMs = nowMs - clockOffsetMs;
     let answer: (ScriptAnswer & Partial<ReturnType<LongScript['effects']>>) | undefined;
     try {
-      if (isLong) answer = this.long.take(pending, request, () => scripts.beginLong(request, read, nowMs, isHere));
+      if (isLong)
+        answer = this.long.take(pending, request, clockOffsetMs, () =>
+          scripts.beginLong(request, read, wallMs, isHere),
+        );
       else {
-        scripts.begin(read, nowMs, isHere, this.parts.knowsCollections());
+        scripts.begin(read, wallMs, isHere, this.parts.knowsCollections());
         answer = scripts.run(request.script, request.requests);
       }
     } catch (error) {

@@ -14,7 +14,7 @@
 import { assert } from '../../../base/assert.js';
 import type { ByteSlab } from '../../../base/bytes.js';
 import { asDcacheError, DcacheError } from '../../../base/errors.js';
-import { expiryOf, storedExpiry } from '../../../store/commands/write-options.js';
+import { storedExpiry } from '../../../store/commands/write-options.js';
 import { releaseReply, type GetReply, type GetRequest, type KeyWrite, type KvReply } from '../../../store/requests.js';
 import { KeyNews } from '../../../store/watch/key-news.js';
 import { KeyWatch } from '../../../store/watch/key-watch.js';
@@ -79,7 +79,7 @@ export class PartitionService implements Serving {
    * @param slab for values, which the caller soon drops
    */
   readAtOnce({ key, range, hash, notesMiss }: GetRequest, slab: ByteSlab): GetReply | undefined {
-    const { primary, lease, confirmation, wallMs } = this.parts;
+    const { primary, lease, confirmation, clock } = this.parts;
     const isPlain = (range ?? hash ?? notesMiss) === undefined && confirmation === undefined;
     if (!isPlain || this.hasEnded || !primary.serving || !lease.isHeld) return undefined;
     const { store } = primary;
@@ -94,7 +94,7 @@ export class PartitionService implements Serving {
     }
     const { entry } = store;
     const { expiresAtMs } = entry;
-    if (expiresAtMs > 0 && expiresAtMs <= Math.max(wallMs(), store.clockMs)) return undefined;
+    if (expiresAtMs > 0 && expiresAtMs <= Math.max(clock.timeMs(), store.clockMs)) return undefined;
     this.requests++;
     store.touchTag(entry.tag);
     return { type: 'get', value: entry.copyOfValue(slab), version: entry.version };
@@ -121,7 +121,7 @@ export class PartitionService implements Serving {
     if (!primary.serving || (isWanted && !this.news.watch.isEmpty)) return false;
     const { store, memory } = primary;
     if (primary.isFull || !memory.hasRoomFor(SMALL_SET_BYTES + key.length + value.length)) return false;
-    const nowMs = parts.wallMs();
+    const nowMs = parts.clock.timeMs();
     if (!store.maySetAtOnce(key, value.length, nowMs)) return false;
     const { value: stored, isPacked = false } = parts.pack(request) as SetRequest;
     parts.decisions.misses.forget(key);
@@ -129,7 +129,7 @@ export class PartitionService implements Serving {
     if (isWanted) store.values.news = this.news;
     const { result: version, index } = primary.change(() => {
       const timeMs = store.advanceClock(nowMs);
-      const expiresAtMs = lifetime.type === 'ttl' ? storedExpiry(expiryOf(lifetime, undefined, timeMs)) : 0;
+      const expiresAtMs = lifetime.type === 'ttl' ? storedExpiry(timeMs + lifetime.ttlMs) : 0;
       const next = primary.nextVersion(store.entry.tag);
       store.setAtOnce(key, stored, next, expiresAtMs, isPacked);
       return next;
@@ -273,11 +273,11 @@ export class PartitionService implements Serving {
 
   /** Of a key for which `readAtOnce` has just had an answer. */
   holdable(key: Uint8Array): Holdable | undefined {
-    const { primary, holds, wallMs } = this.parts;
+    const { primary, holds, clock } = this.parts;
     const { store } = primary;
     store.values.news = this.news;
     const endMs = store.glance(key) === 'hit' ? store.entry.expiresAtMs : 0;
-    const ttlMs = endMs === 0 ? 0 : Math.max(1, endMs - wallMs());
+    const ttlMs = endMs === 0 ? 0 : Math.max(1, endMs - clock.timeMs());
     return holds && { holds, tag: store.partition.keyTag(key), ttlMs };
   }
 

@@ -8,6 +8,7 @@ import { errorFields, type Logger } from '../../../base/log.js';
 import { packedAnew, type Repacking, storeAnew } from '../../../store/repacking.js';
 import type { ReliefTerms, WantedSegment } from '../../../store/reclaim/reclaim.js';
 import type { SegmentRebuilder } from '../ports.js';
+import type { PartitionClock } from './partition-clock.js';
 
 /** Work on expired values, cleaning and a lowered cap in one go: a pause of about a millisecond. */
 const STEP_BYTES = 64 * 1024;
@@ -73,7 +74,8 @@ export class PartitionUpkeep {
     if (this.rest.isDue) this.rest.onShrunk(this.parts.change(() => this.rest.shrink()).index);
     const { store } = this.parts.primary;
     if (store.owesCleaning) this.parts.change(() => store.catchUp(STEP_BYTES));
-    const nowMs = this.parts.wallMs();
+    const nowMs = this.parts.clock.timeMs();
+    if (this.parts.clock.maybeLogTime(nowMs)) this.parts.onChanged();
     if (!store.expirer.isDueAt(nowMs) && !store.hasToEvict) return store.owesCleaning;
     return this.parts.change(() => store.tick(nowMs, STEP_BYTES)).index > 0 || store.owesCleaning;
   }
@@ -106,11 +108,11 @@ export class PartitionUpkeep {
    * Makes memory free by about `budgetBytes` of work. False if nothing is to be gained here.
    */
   relieve(budgetBytes: number, terms: ReliefTerms = {}): boolean {
-    const { primary, wallMs } = this.parts;
+    const { primary, clock } = this.parts;
     if (this.parts.hasEnded() || !primary.serving) return false;
     // Nobody can say yet what there is to gain.
     if (primary.memory.isReleasing || primary.isFull || this.parts.isDraining()) return true;
-    if (this.parts.change(() => primary.store.relieve(wallMs(), budgetBytes, terms)).result) return true;
+    if (this.parts.change(() => primary.store.relieve(clock.timeMs(), budgetBytes, terms)).result) return true;
     if (terms.onlyCleans === true) return false;
     if (this.elsewhere.relieve(terms.isLastResort === true)) return true;
     const { memory } = primary;
@@ -123,13 +125,13 @@ export class PartitionUpkeep {
 
   /** Makes room for members that are full and lead nothing themselves, a little with each news of theirs. For members that are short. */
   relieveMembers(budgetBytes: number): void {
-    const { primary, scheduler, wallMs } = this.parts;
+    const { primary, scheduler, clock } = this.parts;
     const { memory } = primary;
     if (!this.mayChange || memory.isReleasing) return;
     const nowMs = scheduler.nowMs();
     const isKnown = memory.isKnownSince(this.helpedAtMs);
     if (memory.isCalledOn && isKnown) {
-      const { result } = this.parts.change(() => primary.store.relieve(wallMs(), budgetBytes, FOR_MEMBERS));
+      const { result } = this.parts.change(() => primary.store.relieve(clock.timeMs(), budgetBytes, FOR_MEMBERS));
       memory.onHelped(result || this.elsewhere.relieve(true));
       if (memory.isReleasing) this.helpedAtMs = nowMs;
     }
@@ -198,7 +200,7 @@ interface UpkeepElsewhereParts {
   readonly rebuilder: SegmentRebuilder;
   readonly scheduler: Scheduler;
   readonly logger: Logger;
-  readonly wallMs: () => number;
+  readonly clock: Pick<PartitionClock, 'timeMs' | 'maybeLogTime'>;
   /** Whether the partition may be changed now, by work that nobody has asked for. */
   mayChange(): boolean;
   /** Lets `work` change the partition; `index` is 0 if it has not. */
@@ -233,18 +235,18 @@ class UpkeepElsewhere {
   /** Memory is short. False if nothing is to be gained by fetching a segment. */
   relieve(isLastResort: boolean): boolean {
     if (this.isFetching) return true;
-    const { primary, scheduler, wallMs } = this.parts;
+    const { primary, scheduler, clock } = this.parts;
     if (scheduler.nowMs() >= this.fruitlessUntilMs) this.fruitless.clear();
     const { store } = primary;
-    let wanted = store.reclaimElsewhere(wallMs(), isLastResort);
+    let wanted = store.reclaimElsewhere(clock.timeMs(), isLastResort);
     // What cannot be moved for want of room can be ended, perhaps.
-    if (this.isFruitless(wanted)) wanted = store.reclaimElsewhere(wallMs(), isLastResort, false);
+    if (this.isFruitless(wanted)) wanted = store.reclaimElsewhere(clock.timeMs(), isLastResort, false);
     if (wanted === undefined || this.isFruitless(wanted)) return false;
     const { number } = wanted;
     const name = nameOf(wanted);
     this.fetch(
       number,
-      () => store.relieveIn(wanted, wallMs()),
+      () => store.relieveIn(wanted, clock.timeMs()),
       () => undefined,
       name,
     );
@@ -275,18 +277,18 @@ class UpkeepElsewhere {
   }
 
   private expire(): void {
-    const { primary, scheduler, wallMs } = this.parts;
+    const { primary, scheduler, clock } = this.parts;
     const nowMs = scheduler.nowMs();
     if (nowMs < this.nextExpiryMs) return;
     const { expirer, partition } = primary.store;
-    const number = expirer.wantedElsewhere(wallMs(), () => true);
+    const number = expirer.wantedElsewhere(clock.timeMs(), () => true);
     if (number === 0) return;
     this.nextExpiryMs = nowMs + partition.table.get(number).sizeBytes / EXPIRY_BYTES_PER_MS;
     this.fetch(number, () => this.tick());
   }
 
   private tick(): void {
-    this.parts.primary.store.tick(this.parts.wallMs(), SEGMENT_WORK_BYTES);
+    this.parts.primary.store.tick(this.parts.clock.timeMs(), SEGMENT_WORK_BYTES);
   }
 
   private fetch(number: number, work: () => void, goOn: () => void = () => undefined, name?: string): void {

@@ -61,6 +61,10 @@ export class FakePartition implements LedPartition {
     return { removed: this.store.flush(this.lastIndex), index: this.lastIndex };
   }
 
+  logTime(): void {
+    this.lastIndex++;
+  }
+
   nextVersion(): number {
     return this.lastIndex + 1;
   }

@@ -63,7 +63,7 @@ class Led {
       ...{ knowsCollections: () => true, endsKeysAtOnce: () => true, largestWriteBytes: () => Infinity },
       pack: (write) => write,
       rebuilder: { rebuild: () => Promise.reject(new Error('nothing is elsewhere')) },
-      wallMs: () => this.nowMs,
+      clock: { timeMs: () => this.nowMs, maybeLogTime: () => false },
       isHindered: () => takesGeneralWay,
       shortage: () => void this.general++,
     });

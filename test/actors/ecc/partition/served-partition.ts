@@ -92,7 +92,7 @@ export class ServedPartition {
       slices: new Slices(scheduler),
       knowsCollections: () => true,
       endsKeysAtOnce: () => this.endsKeysAtOnce,
-      wallMs: () => this.wallMs,
+      clock: { timeMs: () => this.wallMs, maybeLogTime: () => false },
       largestWriteBytes: () => 10_000_000,
       onMadeRoom: () => undefined,
       onRefused: () => undefined,
