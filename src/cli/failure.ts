@@ -3,6 +3,9 @@ import { Errors } from '@oclif/core';
 import { stripVTControlCharacters } from 'node:util';
 import { asDcacheError, DcacheError, EXIT_OK, EXIT_USAGE } from '../base/errors.js';
 import { reaching } from './reaching.js';
+import { standardWriter } from '../system/line-writer.js';
+
+const UNREAD_LOG_MS = 3_000;
 
 /** A definite "no" for scripts, such as a missing key: message to stderr, exit code 1. */
 export class NegativeAnswer extends DcacheError {
@@ -11,17 +14,26 @@ export class NegativeAnswer extends DcacheError {
   }
 }
 
-/** Writes the message and returns the exit code. */
-export function reportFailure(error: unknown, { debug, json }: { debug: boolean; json: boolean }): number {
+/** Writes the message and returns the exit code. @param argv the arguments of the command */
+export function reportFailure(error: unknown, argv: readonly string[]): number {
   if (error instanceof Errors.ExitError) return error.oclif.exit ?? EXIT_OK;
+  const json = argv.includes('--json');
   const failure = asFailure(error);
   const message = reaching(failure.message);
   if (json) process.stdout.write(`${JSON.stringify(failureAsJson(failure, message), null, 2)}\n`);
   else process.stderr.write(`${failure.code === 'NOT_FOUND' ? '' : 'error: '}${message}\n`);
-  if (debug) process.stderr.write(`${(error instanceof Error && error.stack) || String(error)}\n`);
+  if (argv.includes('--debug')) process.stderr.write(`${(error instanceof Error && error.stack) || String(error)}\n`);
   else if (failure.code === 'INTERNAL' && !json)
     process.stderr.write('This is a defect of dcache. --debug shows where it happened.\n');
   return exitCodeOf(failure);
+}
+
+/** As `reportFailure`, for a server, whose stderr is a log: a reader that has stopped reading must not keep the process alive. */
+export function reportServerFailure(error: unknown, argv: readonly string[]): number {
+  standardWriter(2).flushSync();
+  const exitCode = reportFailure(error, argv);
+  if (process.stderr.writableLength > 0) setTimeout(() => process.exit(exitCode), UNREAD_LOG_MS).unref();
+  return exitCode;
 }
 
 /** Whatever a command has thrown, in the words and with the code of dcache. */

@@ -18,7 +18,7 @@ import { programName } from './program.js';
 import { startCommand } from './start-command.js';
 import { statusTable } from './status-table.js';
 import { SupervisedNode } from './supervised-node.js';
-import { STOP_SIGNALS } from '../system/terminal.js';
+import { ClusterShutdown } from './cluster-shutdown.js';
 
 const START_TIMEOUT_MS = 20_000;
 const POLL_MS = 150;
@@ -37,34 +37,54 @@ export interface LocalClusterOptions {
   readonly say: (line: string) => void;
 }
 
-/** Resolves when the cluster has been stopped by a signal. Rejects when it cannot be started. */
-export async function runLocalCluster(options: LocalClusterOptions): Promise<void> {
+/**
+ * Resolves when all nodes have exited: with a message if some of them have not written their values, and otherwise with undefined.
+ * Rejects when the cluster cannot be started.
+ */
+export async function runLocalCluster(options: LocalClusterOptions): Promise<string | undefined> {
   const { say } = options;
   const shape = resolveShape(options);
   await refuseSecond(shape.basePort);
   const running: SupervisedNode[] = [];
   // Before the first node runs: a signal that ended this process by itself would leave it behind.
-  const stopped = stopOnSignal(running, say);
-  let report: ClusterReport;
+  const shutdown = new ClusterShutdown(say);
+  let report: ClusterReport | undefined;
   try {
-    for (let number = 1; number <= shape.nodes; number++) running.push(startNodeProcess(number, shape, options));
+    for (let number = 1; number <= shape.nodes; number++) {
+      const node = startNodeProcess(number, shape, options);
+      running.push(node);
+      shutdown.add(node);
+    }
     report = await untilServing(running, shape.basePort);
     say(statusTable(report, roomForLines()));
     say(nextSteps(report, running, shape));
   } catch (error) {
-    if (stopped.asked) return await stopped.done;
-    await stopAll(running);
-    throw error;
+    if (!shutdown.isRequested) {
+      shutdown.stopNodes();
+      await shutdown.finished();
+      throw error;
+    }
   }
   for (const { nodeId, logFile, exited } of running) {
-    void exited.then((how) => {
-      if (!stopped.asked)
-        say(
-          `${nodeId} ${how}; its log is ${logFile}. Start it again in another terminal: ${restartCommand(nodeId, report)}`,
-        );
+    void exited.then(({ how }) => {
+      if (shutdown.isRequested || report === undefined) return;
+      say(
+        `${nodeId} ${how}; its log is ${logFile}. Start it again in another terminal: ${restartCommand(nodeId, report)}`,
+      );
     });
   }
-  await Promise.race([stopped.done, Promise.all(running.map(({ exited }) => exited))]);
+  const unclean = await shutdown.finished();
+  if (unclean.length > 0 && shape.mode === 'ecc' && writesValuesOnStop(report)) {
+    const exits = unclean.map(({ nodeId, how }) => `${nodeId} ${how}`).join(', ');
+    return `not all nodes have written their values: ${exits}. The values are lost unless enough other nodes have theirs; the logs are in ${join(options.dataDir, shape.mode)}`;
+  }
+  if (shutdown.isRequested) say('stopped');
+  return undefined;
+}
+
+/** @param report undefined if the cluster has not come up, so that its setting is unknown */
+function writesValuesOnStop(report: ClusterReport | undefined): boolean {
+  return report?.nodes.some(({ ecc }) => ['stop', 'everysec'].includes(ecc?.persistence?.persist ?? '')) ?? true;
 }
 
 /** Throws PORT_IN_USE where a cluster of the default layout runs. */
@@ -121,7 +141,7 @@ function startNodeProcess(
 async function untilServing(running: readonly SupervisedNode[], basePort: number): Promise<ClusterReport> {
   let deadline = performance.now() + START_TIMEOUT_MS;
   const someExit = Promise.race(
-    running.map(async ({ nodeId, logFile, exited }) => ({ nodeId, logFile, how: await exited })),
+    running.map(async ({ nodeId, logFile, exited }) => ({ nodeId, logFile, how: (await exited).how })),
   );
   for (;;) {
     const outcome = await Promise.race([someExit, askFirst(basePort)]);
@@ -166,33 +186,6 @@ async function askFirst(basePort: number): Promise<ClusterReport | undefined> {
     if (error instanceof DcacheError) return undefined; // not up yet
     throw error;
   }
-}
-
-function stopOnSignal(
-  running: readonly SupervisedNode[],
-  say: (line: string) => void,
-): { readonly done: Promise<void>; asked: boolean } {
-  let stop: () => void = () => undefined;
-  const state = { asked: false, done: new Promise<void>((resolve) => (stop = resolve)) };
-  const onSignal = (): void => {
-    if (state.asked) {
-      for (const node of running) node.stop('SIGKILL');
-      return;
-    }
-    state.asked = true;
-    say('stopping the nodes');
-    void stopAll(running).then(() => {
-      say('stopped');
-      stop();
-    });
-  };
-  for (const signal of STOP_SIGNALS) process.on(signal, onSignal);
-  return state;
-}
-
-async function stopAll(running: readonly SupervisedNode[]): Promise<void> {
-  for (const node of running) node.stop('SIGTERM');
-  await Promise.all(running.map(({ exited }) => exited));
 }
 
 function afterwards(nodes: ClusterReport['nodes']): string {

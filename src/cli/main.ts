@@ -29,7 +29,7 @@ export async function main(argv: string[], rootUrl: string): Promise<void> {
     await outputWritten();
   } catch (thrown) {
     const error = await asKnown(thrown, rootUrl);
-    process.exitCode = reportFailure(error, { debug: argv.includes('--debug'), json: argv.includes('--json') });
+    process.exitCode = reportFailure(error, argv);
   }
 }
 

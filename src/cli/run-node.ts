@@ -1,5 +1,4 @@
 /** Runs a node in the foreground: starts it, tells a person what it waits for, stops it on a signal. */
-import { constants } from 'node:os';
 import { setFlagsFromString } from 'node:v8';
 import type { EccReport } from '../actors/data/data-plane.js';
 import type { Code } from '../cluster/code-layout.js';
@@ -7,11 +6,13 @@ import { reportMap } from '../cluster/map-report.js';
 import { describeService, serviceState } from '../cluster/service-state.js';
 import { describeShortage, type ClusterView } from '../cluster/view.js';
 import type { DcacheError } from '../base/errors.js';
+import type { Node } from '../node/node.js';
 import type { NodeOptions } from '../node/node-options.js';
 import { startNode } from '../node/start-node.js';
 import { programName } from './program.js';
 import { isOrphan } from './supervised-node.js';
-import { STOP_SIGNALS } from '../system/terminal.js';
+import { standardWriter } from '../system/line-writer.js';
+import { exitBySignal, handleStopSignals } from '../system/stop-signals.js';
 
 /**
  * How much of the heap's size may be new, in percent, before V8 marks all of it. Buffers outside of the heap count as well, and those that
@@ -36,7 +37,14 @@ export async function runNode(options: NodeOptions, say: (line: string) => void)
   });
   failed.catch(() => undefined); // it is awaited below; until then a rejection is not an orphan
   const narrate = new Narrator(say);
-  const stopSignal = nextStopSignal();
+  let running: Node | undefined;
+  const warnOfUnwrittenValues = (): void => {
+    if (running?.hasUnwrittenValues !== true) return;
+    say(
+      `${running.config.nodeId} exits without having written its values: they are lost unless enough other nodes have theirs`,
+    );
+  };
+  const stopSignal = nextStopSignal(warnOfUnwrittenValues);
   try {
     const listener = {
       onView: (view: ClusterView, ecc: EccReport | undefined) => narrate.view(view, ecc),
@@ -47,6 +55,7 @@ export async function runNode(options: NodeOptions, say: (line: string) => void)
       ...(options.supervised === true ? { onRestartAsked: () => onAsked('to-restart') } : {}),
     };
     const { node, closeLog } = await startNode(options, listener, programName());
+    running = node;
     // Not before the control thread has loaded: with any flag changed, V8 refuses the code that Node brings along compiled, and what it has cached.
     setFlagsFromString(`--heap-growing-percent=${HEAP_GROWTH_PERCENT}`);
     try {
@@ -62,6 +71,9 @@ export async function runNode(options: NodeOptions, say: (line: string) => void)
       await node.stop(withAll);
       say(`${nodeId} has stopped`);
       return why ?? 'stopped';
+    } catch (error) {
+      warnOfUnwrittenValues();
+      throw error;
     } finally {
       await closeLog();
     }
@@ -154,39 +166,28 @@ interface StopSignal {
 }
 
 /**
- * The first signal asks to stop; a second one ends the process at once, as people expect. A node that `cluster start` has
- * started also stops when that process is gone, however it went: nobody would know of the node any more.
+ * The first signal asks the node to stop, and a later one terminates the process after `beforeForcedExit`. A node of `cluster start` also
+ * stops when the channel to that process closes, whether on purpose or because the process has died.
  */
-function nextStopSignal(): StopSignal {
-  let onSignal: NodeJS.SignalsListener = () => undefined;
+function nextStopSignal(beforeForcedExit: () => void): StopSignal {
   let stop: () => void = () => undefined;
   const received = new Promise<undefined>((resolve) => {
     stop = () => resolve(undefined);
-    let count = 0;
-    onSignal = (signal) => {
-      if (++count > 1) endAtOnce(signal);
-      stop();
-    };
   });
-  for (const signal of STOP_SIGNALS) process.on(signal, onSignal);
+  const stopHandling = handleStopSignals({
+    onStop: stop,
+    onForce: (signal) => {
+      standardWriter(2).synchronously(beforeForcedExit);
+      exitBySignal(signal);
+    },
+  });
   process.on('disconnect', stop);
   if (isOrphan()) stop();
   return {
     received,
     forget: () => {
-      for (const signal of STOP_SIGNALS) process.off(signal, onSignal);
+      stopHandling();
       process.off('disconnect', stop);
     },
   };
-}
-
-/**
- * By the signal itself, as if nobody listened to it. `process.exit` would first end the control thread wherever it stands, and wait for it for
- * ever if that is within a transaction of its log.
- */
-function endAtOnce(signal: NodeJS.Signals): void {
-  // No signal without a listener ends the first process of a container.
-  if (process.pid === 1) process.exit(128 + constants.signals[signal]);
-  process.removeAllListeners(signal);
-  process.kill(process.pid, signal);
 }

@@ -48,16 +48,23 @@ export function isOrphan(): boolean {
   return process.send !== undefined && !process.connected;
 }
 
+export interface NodeExit {
+  /** Null if a signal has terminated the node, or it could not be started. */
+  readonly code: number | null;
+  /** The rest of a sentence whose subject is the node. */
+  readonly how: string;
+}
+
 export class SupervisedNode {
   readonly nodeId: string;
   readonly logFile: string;
   /** Resolves with how it has ended when it is not started again. */
-  readonly exited: Promise<string>;
+  readonly exited: Promise<NodeExit>;
   private readonly flags: readonly string[];
   private readonly onRestart: () => void;
   private child: ChildProcess;
   private stopping = false;
-  private resolveExited: (how: string) => void = () => undefined;
+  private resolveExited: (exit: NodeExit) => void = () => undefined;
 
   /** @param folder of its data and its log. @param flags of `node start` */
   constructor(nodeId: string, folder: string, flags: readonly string[], onRestart: () => void) {
@@ -75,10 +82,18 @@ export class SupervisedNode {
     return this.child.pid;
   }
 
-  /** It ends in its own time, or at once with SIGKILL, and is not started again. */
-  stop(signal: 'SIGTERM' | 'SIGKILL'): void {
+  /**
+   * Asks the node to stop by closing its channel. A signal could count as a second one if the node has had its own, and would kill a
+   * node that is still loading its code.
+   */
+  stop(): void {
     this.stopping = true;
-    this.child.kill(signal);
+    if (this.child.connected) this.child.disconnect();
+  }
+
+  kill(): void {
+    this.stopping = true;
+    this.child.kill('SIGKILL');
   }
 
   private spawn(): ChildProcess {
@@ -96,9 +111,13 @@ export class SupervisedNode {
       if (code === EXIT_RESTART && !this.stopping) {
         this.onRestart();
         this.child = this.spawn();
-      } else this.resolveExited(signal === null ? `has ended with exit code ${code}` : `was ended by ${signal}`);
+      } else
+        this.resolveExited({
+          code,
+          how: signal === null ? `has ended with exit code ${code}` : `was ended by ${signal}`,
+        });
     });
-    child.once('error', (error) => this.resolveExited(`could not be started: ${error.message}`));
+    child.once('error', (error) => this.resolveExited({ code: null, how: `could not be started: ${error.message}` }));
     return child;
   }
 }

@@ -124,6 +124,7 @@ export class Node {
   private stopMeasuring: () => void = () => undefined;
   private starting = Promise.resolve();
   private stopping: Promise<void> | undefined;
+  private hasSaved = false;
 
   private constructor(config: NodeConfig, logger: Logger, listener: NodeListener, calling: Calling) {
     this.config = config;
@@ -257,6 +258,12 @@ export class Node {
   private get connected(): readonly Connected[] {
     const redis = [this.redisServer, this.redisClusterServer].flatMap((server) => server?.connected ?? []);
     return [...this.clientServer.clients, ...[...this.pubSub.guests].map((describe) => describe()), ...redis];
+  }
+
+  /** Whether an exit now would drop values that only a clean shutdown writes to disk. */
+  get hasUnwrittenValues(): boolean {
+    const persist = this.plane.persistence?.report.persist;
+    return !this.hasSaved && (persist === 'stop' || persist === 'everysec');
   }
 
   /** Why the node does not serve now, undefined when it does. */
@@ -480,6 +487,7 @@ export class Node {
     await Promise.all([this.httpServer?.close(), this.clientServer.close(500), ...redis]);
     try {
       if (saves) await this.plane.save?.();
+      this.hasSaved = saves;
     } finally {
       await Promise.all([this.plane.close(), this.control?.stop()]);
       // Until then the control thread would take this one for hung.

@@ -2,8 +2,10 @@
  * Writes lines to a file descriptor without ever holding up the node: lines wait in memory, one write is under way at a
  * time. When a reader hangs or the disk is full, lines beyond a bound are lost, and the next line that gets through is
  * preceded by one that says how many. (sonic-boom, pino's own writer, retries a full disk for ever when it flushes.)
+ * Lines that a reader does not take never keep the process alive.
  */
-import { write, writeSync } from 'node:fs';
+import { constants, fstatSync, openSync, write, writeSync } from 'node:fs';
+import { isatty } from 'node:tty';
 
 const MAX_WAITING_BYTES = 4 * 1024 * 1024;
 const RETRY_MS = 10;
@@ -16,6 +18,38 @@ function sleepSync(ms: number): void {
   Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
 }
 
+interface Chunk {
+  readonly bytes: Buffer;
+  readonly lines: number;
+}
+
+const standardWriters = new Map<number, LineWriter>();
+
+/** This thread's writer for stdout (1) or stderr (2). It is shared so that lines keep their order, and flushed when the thread exits. */
+export function standardWriter(fd: 1 | 2): LineWriter {
+  const known = standardWriters.get(fd);
+  if (known !== undefined) return known;
+  const writer = new LineWriter(nonBlocking(fd));
+  standardWriters.set(fd, writer);
+  process.once('exit', () => writer.flushSync());
+  return writer;
+}
+
+/**
+ * Opens a pipe or terminal again, in non-blocking mode. The mode of the inherited descriptor is shared with other processes, which may
+ * change it, and a write that blocks a thread of Node's pool keeps the process from exiting.
+ */
+function nonBlocking(fd: number): number {
+  try {
+    if (process.platform !== 'linux' || !(isatty(fd) || fstatSync(fd).isFIFO())) return fd;
+    return openSync(`/proc/self/fd/${fd}`, constants.O_WRONLY | constants.O_NONBLOCK | constants.O_NOCTTY);
+  } catch (error) {
+    // The pipe belongs to another user or has no reader, or /proc is not mounted. The inherited descriptor still works.
+    if (error instanceof Error && 'syscall' in error) return fd;
+    throw error;
+  }
+}
+
 export class LineWriter {
   /** Lines that no write has taken yet. */
   private waiting: Buffer[] = [];
@@ -23,6 +57,8 @@ export class LineWriter {
   /** Lines dropped since the last notice. */
   private lost = 0;
   private writing = false;
+  /** What the reader had no room for, until the next attempt. */
+  private refused: Chunk | undefined;
   private onIdle: (() => void)[] = [];
 
   private readonly fd: number;
@@ -59,8 +95,10 @@ export class LineWriter {
 
   /** Writes what waits before it returns; gives up after half a second without progress. A write under way ends by itself. */
   flushSync(): void {
-    const { bytes, lines } = this.takeWaiting();
-    let rest = bytes;
+    const chunks = [...(this.refused === undefined ? [] : [this.refused]), this.takeWaiting()];
+    this.refused = undefined;
+    const lines = chunks.reduce((sum, chunk) => sum + chunk.lines, 0);
+    let rest: Buffer = Buffer.concat(chunks.map(({ bytes }) => bytes));
     let retries = 0;
     while (rest.length > 0 && retries < MAX_SYNC_RETRIES) {
       try {
@@ -76,8 +114,17 @@ export class LineWriter {
     if (rest.length > 0) this.lost += lines;
   }
 
+  /** Runs `work`, and writes its lines before returning: for the last words of a process that is about to be killed. */
+  synchronously(work: () => void): void {
+    const wasWriting = this.writing;
+    this.writing = true;
+    work();
+    this.flushSync();
+    this.writing = wasWriting;
+  }
+
   /** What waits, after a notice of what has been lost. `lines` counts both: so many are lost if this is. */
-  private takeWaiting(): { readonly bytes: Buffer; readonly lines: number } {
+  private takeWaiting(): Chunk {
     const lines = this.waiting.length + this.lost;
     if (this.lost > 0) {
       const notice = {
@@ -105,10 +152,18 @@ export class LineWriter {
     for (const resolve of this.onIdle.splice(0)) resolve();
   }
 
+  private retry(): void {
+    const { refused } = this;
+    this.refused = undefined;
+    if (refused === undefined) this.writeNext();
+    else this.writeRest(refused.bytes, refused.lines);
+  }
+
   private writeRest(rest: Buffer, lines: number): void {
     write(this.fd, rest, 0, rest.length, null, (error, written) => {
       if (error && isBusy(error)) {
-        setTimeout(() => this.writeRest(rest, lines), RETRY_MS);
+        this.refused = { bytes: rest, lines };
+        setTimeout(() => this.retry(), RETRY_MS).unref();
         return;
       }
       if (error) this.lost += lines;

@@ -6,7 +6,7 @@
 import { isatty } from 'node:tty';
 import { pino, type Logger as PinoLogger } from 'pino';
 import type { LogFields, LogLevel, Logger } from '../base/log.js';
-import { LineWriter } from './line-writer.js';
+import { LineWriter, standardWriter } from './line-writer.js';
 
 export const LOG_FORMATS = ['auto', 'json', 'pretty'] as const;
 /** `auto`: pretty if the lines go to a terminal, else json. */
@@ -108,7 +108,7 @@ async function prettifier(colorize: boolean): Promise<(line: string) => string> 
   });
 }
 
-/** Opens the log of this thread. Lines that wait when the process ends are written then, whatever ends it but SIGKILL. */
+/** Opens the log of this thread. Lines that still wait when the thread exits are written then. */
 export async function openLogger(options: LoggerOptions): Promise<LoggerHandle> {
   const { level, format, fields = {}, fd = 2 } = options;
   const onTerminal = isatty(fd);
@@ -116,7 +116,7 @@ export async function openLogger(options: LoggerOptions): Promise<LoggerHandle> 
     format === 'pretty' || (format === 'auto' && onTerminal)
       ? await prettifier(onTerminal && wantsColours(process.env))
       : undefined;
-  const writer = new LineWriter(fd);
+  const writer = fd === 2 ? standardWriter(fd) : new LineWriter(fd);
   const destination = {
     write: (line: string) => writer.write(present === undefined ? line : present(line)),
     // pino calls this after a fatal line.
@@ -132,7 +132,7 @@ export async function openLogger(options: LoggerOptions): Promise<LoggerHandle> 
     destination,
   );
   const onExit = (): void => writer.flushSync();
-  process.once('exit', onExit);
+  if (fd !== 2) process.once('exit', onExit);
   return {
     logger: new PinoAdapter(target),
     close: async () => {

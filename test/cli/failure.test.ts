@@ -20,8 +20,7 @@ afterEach(() => {
   vi.restoreAllMocks();
 });
 
-const report = (error: unknown, changed: object = {}): number =>
-  reportFailure(error, { debug: false, json: false, ...changed });
+const report = (error: unknown, ...argv: string[]): number => reportFailure(error, argv);
 
 test.each(ERROR_CODES)('%s has its exit code and its message on stderr', (code) => {
   expect(report(new DcacheError(code, 'what happened'))).toBe(ERRORS[code].exitCode);
@@ -39,12 +38,12 @@ test('a defect is called one, and its stack is shown only with --debug', () => {
   expect(report(defect)).toBe(70);
   expect(stderr).toBe('error: x is not a function\nThis is a defect of dcache. --debug shows where it happened.\n');
   stderr = '';
-  report(defect, { debug: true });
+  report(defect, '--debug');
   expect(stderr).toContain('    at ');
 });
 
 test('with --json the error is on stdout, for programs', () => {
-  expect(report(new DcacheError('OVERLOADED', 'slow down'), { json: true })).toBe(3);
+  expect(report(new DcacheError('OVERLOADED', 'slow down'), '--json')).toBe(3);
   expect(JSON.parse(stdout)).toEqual({
     error: { code: 'OVERLOADED', message: 'slow down', outcome: 'not-done', retryable: true },
   });

@@ -49,14 +49,3 @@ scene('a stopping leader does not leave before there is another one', async (sce
   await scene.leader(...others);
   expect(performance.now() - stoppedAtMs).toBeLessThan(6_000);
 });
-
-scene('a second signal does not wait any longer', async (scene) => {
-  await scene.plan('n1', 'n2', 'n3');
-  const alone = await scene.start('n1');
-  // A read that waits for a majority keeps a stopping node for as long as it drains.
-  alone.signal('SIGTERM');
-  alone.signal('SIGTERM');
-  const inTime = { exitCode: 0, signal: null };
-  const atOnce = { exitCode: null, signal: 'SIGTERM' };
-  expect([inTime, atOnce]).toContainEqual(await alone.ended);
-});

@@ -1,7 +1,8 @@
 /** Nodes and commands where something is missing that is usually there: a reader of the log, a terminal, a user's name, an init. */
 import { spawn, spawnSync, type ChildProcess, type StdioOptions } from 'node:child_process';
-import { existsSync, openSync, readFileSync } from 'node:fs';
+import { closeSync, constants, existsSync, openSync, readFileSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
+import { pathToFileURL } from 'node:url';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { DCACHE, ProcessCluster } from '../support/process-cluster.js';
 import { until } from '../support/until.js';
@@ -12,7 +13,7 @@ const MAY_BE_FIRST = works('unshare', '--pid', '--fork', '--kill-child', 'true')
 const HAS_TERMINALS = works('script', '--version');
 
 /** Nodes of one each, so that whatever is done to one of them concerns no other test. */
-const IDS = ['n1', 'n2', 'n3', 'n4', 'n5', 'n6'] as const;
+const IDS = ['n1', 'n2', 'n3', 'n4', 'n5', 'n6', 'n7', 'n8', 'n9'] as const;
 type Id = (typeof IDS)[number];
 
 const cluster = new ProcessCluster({ mode: 'raft', nodes: 1 });
@@ -54,6 +55,27 @@ describe('a node whose log nobody reads', () => {
     child.stderr?.destroy();
     child.kill('SIGTERM');
     expect(await ended).toBe(0);
+  });
+
+  test.each([
+    { id: 'n7', flags: {}, exitCode: 0 },
+    { id: 'n8', flags: { 'log-format': 'json' }, exitCode: 0 },
+    { id: 'n9', flags: { listen: 'here' }, exitCode: 5 },
+  ] as const)('exits although its pipe is full: $flags', async ({ id, flags, exitCode }) => {
+    const path = join(cluster.folder, `pipe-${id}`);
+    expect(works('mkfifo', path)).toBe(true);
+    const unread = openSync(path, constants.O_RDWR | constants.O_NONBLOCK);
+    expect(() => {
+      for (;;) writeSync(unread, Buffer.alloc(4_096));
+    }).toThrow('EAGAIN');
+    const log = openSync(path, 'w');
+    const { child, ended } = start(process.execPath, nodeCommand(id, flags), ['ignore', log, log]);
+    if (exitCode === 0) {
+      await serves(id);
+      child.kill('SIGTERM');
+    }
+    expect(await ended).toBe(exitCode);
+    for (const fd of [log, unread]) closeSync(fd);
   });
 
   // Only Linux has a file that is always full.
@@ -121,7 +143,6 @@ test('a log that was asked for as JSON has nothing else in it, from the first wo
 test('a node that was started with nohup outlives the terminal', async () => {
   const { child, ended } = start('nohup', [process.execPath, ...nodeCommand('n5')], ['ignore', 'pipe', 'pipe']);
   await serves('n5');
-  // Of two signals to stop the second would end it at once.
   child.kill('SIGHUP');
   child.kill('SIGTERM');
   expect(await ended).toBe(0);
@@ -155,16 +176,27 @@ describe.skipIf(!MAY_BE_FIRST)('the first process of a container (takes root to 
     expect(await ended).toBe(143);
   });
 
-  test('ends at once by the second signal, also as a node', async () => {
-    const { child, ended } = start(
-      'unshare',
-      ['--pid', '--fork', '--kill-child', process.execPath, ...nodeCommand('n6')],
-      'ignore',
-    );
+  test('stops cleanly as a node that gets two signals at once', async () => {
+    const args = ['--pid', '--fork', '--kill-child', process.execPath, ...nodeCommand('n6')];
+    const { child, ended } = start('unshare', args, 'ignore');
     await serves('n6');
     const pid = await childOf(child.pid ?? 0);
-    process.kill(pid, 'SIGTERM');
-    process.kill(pid, 'SIGINT');
-    expect([130, 143]).toContain(await ended);
+    process.kill(pid, 'SIGSTOP');
+    for (const signal of ['SIGTERM', 'SIGINT', 'SIGCONT']) process.kill(pid, signal);
+    expect(await ended).toBe(0);
+  });
+
+  test('exits on a later signal while it is stopping', async () => {
+    const module = pathToFileURL(join(DCACHE, '../../dist/system/stop-signals.js')).href;
+    const program = `(await import('${module}')).handleStopSignals({ onStop() {} }); setInterval(() => {}, 1000); console.log('ready')`;
+    const args = ['--pid', '--fork', '--kill-child', process.execPath, '--input-type=module', '-e', program];
+    const { child, ended } = start('unshare', args, 'pipe');
+    await new Promise((resolve) => child.stdout?.once('data', resolve));
+    const pid = await childOf(child.pid ?? 0);
+    await until(
+      'it has exited',
+      () => child.exitCode !== null || spawnSync('kill', ['-TERM', String(pid)]).status !== 0,
+    );
+    expect(await ended).toBe(143);
   });
 });

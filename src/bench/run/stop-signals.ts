@@ -1,23 +1,24 @@
 /** Ctrl-C during a benchmark: what was started is stopped and removed, then the command ends. A second one ends at once. */
-import { STOP_SIGNALS } from '../../system/terminal.js';
+import { handleStopSignals } from '../../system/stop-signals.js';
 import { DcacheError } from '../../base/errors.js';
 
 /** Runs `work`, whose signal is aborted with CANCELLED when this process is asked to stop. */
 export async function untilStopped<T>(work: (signal: AbortSignal) => Promise<T>): Promise<T> {
   const controller = new AbortController();
-  const onSignal = (signal: NodeJS.Signals): void => {
-    if (controller.signal.aborted) process.exit(130); // what was started is ended by the listeners of `exit`
-    controller.abort(
-      new DcacheError('CANCELLED', `stopped by ${signal}; what was started has been stopped and removed`),
-    );
-  };
-  for (const signal of STOP_SIGNALS) process.on(signal, onSignal);
+  const stopHandling = handleStopSignals({
+    onStop: (signal) =>
+      controller.abort(
+        new DcacheError('CANCELLED', `stopped by ${signal}; what was started has been stopped and removed`),
+      ),
+    // The listeners of `exit` terminate the processes that the benchmark has started.
+    onForce: () => process.exit(130),
+  });
   try {
     const result = await work(controller.signal);
     controller.signal.throwIfAborted();
     return result;
   } finally {
-    for (const signal of STOP_SIGNALS) process.off(signal, onSignal);
+    stopHandling();
   }
 }
 

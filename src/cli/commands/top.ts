@@ -8,6 +8,7 @@ import { nobodyReads, roomForLines } from '../output.js';
 import { COLUMNS, overviewTables } from '../overview-tables.js';
 import { reaching } from '../reaching.js';
 import { reportSource, type ReportSource } from '../report-source.js';
+import { handleInterrupt } from '../../system/stop-signals.js';
 
 const PERIOD_MS = 2_000;
 /** Clears the screen and puts the cursor in its corner. */
@@ -65,7 +66,7 @@ export default class Top extends BaseCommand {
 function onceLeaving(): Promise<true> {
   if (process.stdin.isTTY) process.stdin.setRawMode(true);
   return new Promise((resolve) => {
-    process.once('SIGINT', () => resolve(true));
+    handleInterrupt(() => resolve(true));
     process.stdin.on('data', (typed) => {
       if (['q', 'Q', CTRL_C].includes(typed.toString())) resolve(true);
     });

@@ -5,6 +5,7 @@ import { setHash } from '../../client/hashes.js';
 import { forEachKey } from '../../client/multi-key.js';
 import type { Progress } from '../progress.js';
 import type { KvRecord, RecordBatch } from './record.js';
+import { exitBySignal, handleInterrupt } from '../../system/stop-signals.js';
 
 /**
  * @param ttlMs for records without a time of their own. @returns how many keys were set.
@@ -20,9 +21,9 @@ export async function setRecords(
   const onInterrupt = (): void => {
     progress.stop();
     process.stderr.write(`\nstopped: ${keysWere(done)} set\n`);
-    process.kill(process.pid, 'SIGINT'); // now it ends by it, as whoever started it expects
+    exitBySignal('SIGINT');
   };
-  process.once('SIGINT', onInterrupt);
+  const stopHandling = handleInterrupt(onInterrupt);
   try {
     for await (const { records, position } of batches) {
       await forEachKey(lastOfEachKey(records), async ({ key, value, fields, of, ttlMs: own }) => {
@@ -38,7 +39,7 @@ export async function setRecords(
     // In brackets, since many messages end with a command to be copied.
     throw new DcacheError(failure.code, `${failure.message} (${keysWere(done)} set)`, { cause: error });
   } finally {
-    process.off('SIGINT', onInterrupt);
+    stopHandling();
     progress.stop();
   }
 }

@@ -17,6 +17,7 @@ import { watchRecovery } from '../../recover/watch-recovery.js';
 import { reaching } from '../../reaching.js';
 import { reportSource, type ReportSource } from '../../report-source.js';
 import { joinCommand } from '../../start-command.js';
+import { handleInterrupt } from '../../../system/stop-signals.js';
 
 const EXIT_CODES: Readonly<Record<Verdict, number>> = {
   whole: EXIT_OK,
@@ -103,9 +104,8 @@ export default class ClusterRecover extends BaseCommand {
     isSilent: boolean,
   ): Promise<RecoveryWatch> {
     const stopped = new AbortController();
-    const stop = (): void => stopped.abort();
     const screen = await RecoveryScreen.open((line) => this.advise(line), !this.jsonEnabled() && waitMs > 0);
-    process.once('SIGINT', stop);
+    const stopHandling = handleInterrupt(() => stopped.abort());
     try {
       return await watchRecovery({
         fetchReport: () => source.fetch(),
@@ -119,7 +119,7 @@ export default class ClusterRecover extends BaseCommand {
         signal: stopped.signal,
       });
     } finally {
-      process.off('SIGINT', stop);
+      stopHandling();
       screen.close();
     }
   }

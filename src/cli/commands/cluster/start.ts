@@ -5,11 +5,14 @@ import { basePortOf } from '../../../node/config.js';
 import { BaseCommand } from '../../base-command.js';
 import { shapeFlags } from '../../node-flags.js';
 import { runLocalCluster } from '../../local-cluster.js';
+import { reportServerFailure } from '../../failure.js';
+import { EXIT_DATA } from '../../../base/errors.js';
+import { standardWriter } from '../../../system/line-writer.js';
 
 export default class ClusterStart extends BaseCommand {
   static override summary = 'Start a whole cluster on this machine and run it in the foreground';
   static override description =
-    'Starts one child process a node, their logs go to files in their data folders. Ctrl-C stops them together. Another cluster on the same machine needs another --base-port, which all commands take, and has a data folder of its own.';
+    'Starts one child process a node, their logs go to files in their data folders. Ctrl-C stops them together; the exit code is 6 if a node has not written its values. Another cluster on the same machine needs another --base-port, which all commands take, and has a data folder of its own.';
   static override examples = [
     '<%= config.bin %> cluster start',
     '<%= config.bin %> cluster start --mode ecc --k 4 --m 2',
@@ -34,7 +37,7 @@ export default class ClusterStart extends BaseCommand {
     const { flags, metadata } = await this.parse(ClusterStart);
     const basePort = basePortOf({ basePort: flags['base-port'] });
     const isUsual = metadata.flags['data-dir']?.setFromDefault === true;
-    await runLocalCluster({
+    const unwritten = await runLocalCluster({
       mode: flags.mode,
       nodes: flags.nodes,
       k: flags.k,
@@ -42,7 +45,16 @@ export default class ClusterStart extends BaseCommand {
       basePort,
       dataDir: isUsual ? defaultClusterFolder(basePort) : resolveDataDir(flags['data-dir']),
       logLevel: flags['log-level'],
-      say: (line) => this.log(line),
+      say: (line) => {
+        if (!this.jsonEnabled()) standardWriter(1).write(`${line}\n`);
+      },
     });
+    if (unwritten === undefined) return;
+    standardWriter(2).write(`error: ${unwritten}\n`);
+    process.exitCode = EXIT_DATA;
+  }
+
+  protected override catch(error: Error): Promise<never> {
+    return this.exit(reportServerFailure(error, this.argv));
   }
 }

@@ -7,6 +7,7 @@ import { reaching } from '../../reaching.js';
 import { reportSource, type ReportSource } from '../../report-source.js';
 import { bearableOf, tellsOfLoss } from '../../../reports/status/cluster-state.js';
 import { statusTable } from '../../status-table.js';
+import { handleInterrupt } from '../../../system/stop-signals.js';
 
 const WATCH_MS = 1_000;
 /** Clears the screen and puts the cursor in its corner. */
@@ -42,7 +43,7 @@ export default class ClusterStatus extends BaseCommand {
 
   /** Until Ctrl-C, or until nobody reads it. A cluster that does not answer is part of the show. */
   private async watch(source: ReportSource, inWords: (report: ClusterReport) => string): Promise<undefined> {
-    process.once('SIGINT', () => process.exit(0));
+    handleInterrupt(() => process.exit(0));
     while (!nobodyReads()) {
       const shown = await source.fetch().then(
         (report) => (this.jsonEnabled() ? JSON.stringify({ ...report, ...bearableOf(report) }) : inWords(report)),

@@ -1,10 +1,11 @@
 import { EXIT_RESTART } from '../../../base/errors.js';
 import { BaseCommand } from '../../base-command.js';
-import { asFailure, exitCodeOf } from '../../failure.js';
+import { asFailure, exitCodeOf, reportServerFailure } from '../../failure.js';
 import { nodeFlags, nodeOptions } from '../../node-flags.js';
 import { jsonVoice, type NodeVoice } from '../../node-voice.js';
 import { reaching } from '../../reaching.js';
 import { runNode } from '../../run-node.js';
+import { standardWriter } from '../../../system/line-writer.js';
 
 export default class NodeStart extends BaseCommand {
   static override summary = 'Start a node and run it in the foreground';
@@ -29,15 +30,15 @@ export default class NodeStart extends BaseCommand {
     // Standard output is the log's.
     const end = await runNode(options, (line) => {
       const whole = reaching(line);
-      if (this.voice === undefined) this.logToStderr(whole);
-      else this.voice.say(whole);
+      if (this.voice !== undefined) this.voice.say(whole);
+      else if (!this.jsonEnabled()) standardWriter(2).write(`${whole}\n`);
     });
     if (end === 'to-restart') process.exitCode = EXIT_RESTART;
     await this.voice?.close();
   }
 
   protected override async catch(error: Error): Promise<never> {
-    if (this.voice === undefined || this.jsonEnabled()) throw error;
+    if (this.voice === undefined || this.jsonEnabled()) return this.exit(reportServerFailure(error, this.argv));
     const failure = asFailure(error);
     this.voice.complain(failure);
     await this.voice.close();

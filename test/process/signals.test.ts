@@ -1,0 +1,74 @@
+/** Signals that arrive twice, and exits that are forced. */
+import { beforeAll, expect } from 'vitest';
+import type { Child } from '../support/child.js';
+import { takeDefaultPorts, useDefaultLayout } from './default-places.js';
+import { eccScene, untilRedundant } from './ecc-scene.js';
+import { readAll, type Scene } from './harness.js';
+
+const RS_2_1 = { mode: 'ecc', nodes: 3, code: { k: 2, m: 1 } } as const;
+const KEYS = Array.from({ length: 300 }, (_, i) => `key:${i}`);
+
+beforeAll(takeDefaultPorts);
+
+/** Both signals are pending when the process continues, however slow the machine is. */
+function signalTwice(child: Child): void {
+  for (const signal of ['SIGSTOP', 'SIGINT', 'SIGTERM', 'SIGCONT'] as const) child.signal(signal);
+}
+
+async function signalUntilExit(scene: Scene, child: Child): Promise<void> {
+  await scene.until(`${child.name} exits`, () => {
+    child.signal('SIGTERM');
+    return !child.running;
+  });
+}
+
+eccScene(
+  'nodes that get a signal twice write their values, and a node that is forced to exit says that it has not',
+  async (scene) => {
+    await scene.startAll();
+    await untilRedundant(scene);
+    await scene.client().mset(KEYS.map((key) => [key, key]));
+    for (const id of scene.founders) signalTwice(scene.node(id));
+    for (const id of scene.founders) {
+      expect(await scene.node(id).ended).toEqual({ exitCode: 0, signal: null });
+      expect(scene.node(id).output).not.toContain('without having written');
+    }
+
+    await Promise.all(scene.founders.map((id) => scene.start(id)));
+    await untilRedundant(scene);
+    expect(await readAll(scene, scene.client(), KEYS)).toEqual(KEYS);
+
+    // Without n3 the cluster cannot spare n1, which therefore waits before it stops.
+    await scene.node('n3').kill();
+    await signalUntilExit(scene, scene.node('n1'));
+    expect(await scene.node('n1').ended).toEqual({ exitCode: null, signal: 'SIGTERM' });
+    expect(scene.node('n1').output).toContain('n1 exits without having written its values');
+  },
+  RS_2_1,
+);
+
+eccScene(
+  '`cluster start` keeps the values when it gets a signal twice, and exits with 6 when it has to kill a node',
+  async (scene) => {
+    useDefaultLayout(scene, 3);
+    const start = async (): Promise<Child> => {
+      const cluster = scene.spawn('cluster start', ['cluster', 'start', '--nodes', '3']);
+      await cluster.says('The cluster runs.');
+      return cluster;
+    };
+    const first = await start();
+    await scene.client().mset(KEYS.map((key) => [key, key]));
+    signalTwice(first);
+    expect(await first.ended).toEqual({ exitCode: 0, signal: null });
+
+    const second = await start();
+    expect(await readAll(scene, scene.client(), KEYS)).toEqual(KEYS);
+    const { nodes } = await scene.untilServing();
+    for (const { pid } of nodes) process.kill(pid, 'SIGSTOP');
+    await signalUntilExit(scene, second);
+    expect(await second.ended).toEqual({ exitCode: 6, signal: null });
+    expect(second.stderr).toMatch(/not all nodes have written their values: .*n1 was ended by SIGKILL/);
+    expect(second.stdout).not.toMatch(/^stopped$/m);
+  },
+  RS_2_1,
+);
