@@ -1,6 +1,5 @@
-/** Where a command writes: stdout and stderr, which may be closed or full, and the files that people name. */
-import { open, writeFile } from 'node:fs/promises';
-import { DcacheError } from '../base/errors.js';
+/** Stdout and stderr of a command, which may be closed or full. */
+import { cannotWrite } from './output-file.js';
 
 let failure: NodeJS.ErrnoException | undefined;
 
@@ -33,44 +32,7 @@ export function roomForLines(): number {
   return process.stdout.isTTY && process.stdout.columns > 0 ? process.stdout.columns : Infinity;
 }
 
-/** Text that goes piece by piece to a file, or to stdout. */
-export interface TextOutput {
-  /** Resolves when there is room for more. Rejects with INVALID_ARGUMENT or DISK_FULL; of stdout, `outputWritten` tells that. */
-  write(text: string): Promise<void>;
-  close(): Promise<void>;
-}
-
-export const STDOUT: TextOutput = {
-  write: (text) => new Promise((resolve) => process.stdout.write(text, () => resolve())),
-  close: () => Promise.resolve(),
-};
-
-/** Opens a file that a person has named, empty. Rejects with INVALID_ARGUMENT or DISK_FULL. */
-export async function createFile(path: string): Promise<TextOutput> {
-  const told = async <T>(work: Promise<T>): Promise<T> => {
-    try {
-      return await work;
-    } catch (error) {
-      throw cannotWrite(path, error);
-    }
-  };
-  const file = await told(open(path, 'w'));
-  return { write: (text) => told(file.appendFile(text)), close: () => told(file.close()) };
-}
-
-/** The whole of a file that a person has named. Rejects with INVALID_ARGUMENT or DISK_FULL. */
-export async function writeOutput(path: string, bytes: Uint8Array): Promise<void> {
-  try {
-    await writeFile(path, bytes);
-  } catch (error) {
-    throw cannotWrite(path, error);
-  }
-}
-
-function cannotWrite(what: string, error: unknown): DcacheError {
-  const { code, message } = error as NodeJS.ErrnoException;
-  const isFull = code === 'ENOSPC' || code === 'EDQUOT';
-  return new DcacheError(isFull ? 'DISK_FULL' : 'INVALID_ARGUMENT', `${what} cannot be written: ${message}`, {
-    cause: error,
-  });
+/** Resolves when stdout has room for more. `outputWritten` reports a failure. */
+export function writeStdout(text: string): Promise<void> {
+  return new Promise((resolve) => process.stdout.write(text, () => resolve()));
 }

@@ -26,7 +26,7 @@ export function makeDurableFolder(folder: string): void {
   }
 }
 
-function syncIfPossible(folder: string): void {
+export function syncIfPossible(folder: string): void {
   try {
     syncFolder(folder);
   } catch (error) {

@@ -4,12 +4,12 @@ import { resolveShape } from '../../../bench/cluster/shape.js';
 import { parseSystems, SYSTEMS, type SystemName } from '../../../bench/compare/systems.js';
 import { MIN_ROUNDS } from '../../../bench/measure/statistics.js';
 import type { CompareReport } from '../../../bench/report/compare-report.js';
-import { checkReportFile, writeReportFile } from '../../../bench/run/report-file.js';
 import { BaseCommand, parseDuration } from '../../base-command.js';
 import { clientsFlag, DEFAULT_CLIENTS, inRange, MAX_CLIENTS, workloadFlags, workloadOf } from '../../bench-flags.js';
 import { compareTables } from '../../compare-table.js';
 import { codeFlags } from '../../node-flags.js';
 import { startProgress } from '../../progress.js';
+import { checkOutput, replaceFiles } from '../../output-file.js';
 
 const LEAST_ROUND_MS = 100;
 
@@ -69,7 +69,7 @@ export default class BenchCompare extends BaseCommand {
       command: ['bench compare', ...this.argv].join(' '),
       dcacheVersion: this.config.version,
     };
-    if (flags.output !== undefined) checkReportFile(flags.output);
+    if (flags.output !== undefined) checkOutput(flags.output);
     const { untilStopped } = await import('../../../bench/run/stop-signals.js');
     const { compare } = await import('../../../bench/compare/compare.js');
     const systems = await this.installed(flags.only);
@@ -84,7 +84,7 @@ export default class BenchCompare extends BaseCommand {
     );
     this.log(compareTables(report));
     if (flags.output !== undefined) {
-      writeReportFile(flags.output, report);
+      replaceFiles({ path: flags.output, content: `${JSON.stringify(report, null, 2)}\n` });
       this.log(`\nThe report is in ${flags.output}`);
     }
     return report;

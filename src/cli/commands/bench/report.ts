@@ -2,6 +2,7 @@ import { Args, Flags } from '@oclif/core';
 import { existsSync, realpathSync } from 'node:fs';
 import { DcacheError } from '../../../base/errors.js';
 import { BaseCommand } from '../../base-command.js';
+import { checkOutput, replaceFiles } from '../../output-file.js';
 
 const DEFAULT_OUTPUT = 'report.html';
 const MAX_OUTPUTS = 10_000;
@@ -37,7 +38,6 @@ export default class BenchReport extends BaseCommand {
     const { argv, flags } = await this.parse(BenchReport);
     const { loadReports } = await import('../../../bench/report/load-reports.js');
     const { renderPage, MAX_REPORTS } = await import('../../../bench/report/page/page.js');
-    const { checkReportFile, writeReportText } = await import('../../../bench/run/report-file.js');
     const files = argv.map(String);
     if (files.length > MAX_REPORTS)
       throw new DcacheError('INVALID_ARGUMENT', `${files.length} files; one page shows at most ${MAX_REPORTS}`);
@@ -48,9 +48,9 @@ export default class BenchReport extends BaseCommand {
         'INVALID_ARGUMENT',
         `--output: ${output} is the report itself, which the page would replace`,
       );
-    checkReportFile(output);
+    checkOutput(output);
     const page = renderPage(reports);
-    writeReportText(output, page);
+    replaceFiles({ path: output, content: page });
     this.log(`The page is in ${output}; open it in a browser`);
     return { output, bytes: Buffer.byteLength(page), reports: files.length };
   }

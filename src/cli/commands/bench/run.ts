@@ -1,7 +1,6 @@
 import { Flags } from '@oclif/core';
 import { DcacheError } from '../../../base/errors.js';
 import { resolveShape, type ClusterShape } from '../../../bench/cluster/shape.js';
-import { checkReportFile, writeReportFile } from '../../../bench/run/report-file.js';
 import type { RunReport } from '../../../bench/report/run-report.js';
 import type { RunPlan } from '../../../bench/run/run-benchmark.js';
 import { describeStep, planFaults, type FaultStep } from '../../../bench/workload/fault-schedule.js';
@@ -12,6 +11,7 @@ import { clientsFlag, loadOf, workloadFlags, workloadOf } from '../../bench-flag
 import { runTables } from '../../bench-tables.js';
 import { codeFlags } from '../../node-flags.js';
 import { progressMaker, type Progress } from '../../progress.js';
+import { checkOutput, replaceFiles } from '../../output-file.js';
 
 const DEFAULT_WINDOW_MS = 1_000;
 const LEAST_WINDOW_MS = 100;
@@ -107,11 +107,11 @@ export default class BenchRun extends BaseCommand {
       command: this.argv.length === 0 ? 'bench run' : `bench run ${this.argv.join(' ')}`,
       dcacheVersion: this.config.version,
     };
-    if (flags.output !== undefined) checkReportFile(flags.output);
+    if (flags.output !== undefined) checkOutput(flags.output);
     const report = await this.measure(shape, splitEndpoints(flags.endpoints), credentialsOf(flags), plan);
     this.log(runTables(report));
     if (flags.output !== undefined) {
-      writeReportFile(flags.output, report);
+      replaceFiles({ path: flags.output, content: `${JSON.stringify(report, null, 2)}\n` });
       this.log(`\nThe report is in ${flags.output}`);
     }
     return report;

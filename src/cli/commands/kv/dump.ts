@@ -5,7 +5,8 @@ import { countDatabases, scanDatabases } from '../../../client/databases.js';
 import type { ItemOrHash } from '../../../client/hashes.js';
 import { BaseCommand, connectionFlags, withClient } from '../../base-command.js';
 import { patternHint, prefixArg } from '../../kv-flags.js';
-import { createFile, nobodyReads, STDOUT, type TextOutput } from '../../output.js';
+import { OutputFile } from '../../output-file.js';
+import { nobodyReads, writeStdout } from '../../output.js';
 import { startProgress } from '../../progress.js';
 import { writeJsonLine } from '../../records/record.js';
 
@@ -23,7 +24,11 @@ export default class KvDump extends BaseCommand {
   static override args = prefixArg;
   static override flags = {
     ...connectionFlags,
-    output: Flags.file({ char: 'o', description: 'write to this file, not to stdout', env: 'DCACHE_OUTPUT' }),
+    output: Flags.file({
+      char: 'o',
+      description: 'write to this file, not to stdout; it is replaced only if the dump succeeds',
+      env: 'DCACHE_OUTPUT',
+    }),
   };
 
   async run(): Promise<object> {
@@ -31,7 +36,7 @@ export default class KvDump extends BaseCommand {
     if (this.jsonEnabled() && flags.output === undefined) {
       throw new DcacheError('INVALID_ARGUMENT', 'the lines are JSON already; with --json, name a file with --output');
     }
-    const out = flags.output === undefined ? STDOUT : await createFile(flags.output);
+    const file = flags.output === undefined ? undefined : new OutputFile(flags.output);
     try {
       const dumped = await withClient(flags, async (client) => {
         const isCounted = args.prefix === undefined && flags.output !== undefined;
@@ -39,17 +44,18 @@ export default class KvDump extends BaseCommand {
         const progress = await startProgress(total, !this.jsonEnabled());
         try {
           const prefix = Buffer.from(args.prefix === undefined ? '' : typedKey(args.prefix));
-          return await dump(scanDatabases(client, prefix), out, (count) => progress.update(count, `${count} keys`));
+          return await dump(scanDatabases(client, prefix), file, (count) => progress.update(count, `${count} keys`));
         } finally {
           progress.stop();
         }
       });
-      if (flags.output !== undefined) this.log(`${dumped} ${dumped === 1 ? 'key' : 'keys'} written to ${flags.output}`);
+      file?.commit();
+      if (file?.isStdout === false) this.log(`${dumped} ${dumped === 1 ? 'key' : 'keys'} written to ${flags.output}`);
       const hint = patternHint(args.prefix);
       if (dumped === 0 && hint !== undefined) this.logToStderr(hint);
       return { dumped };
     } finally {
-      await out.close();
+      file?.close();
     }
   }
 }
@@ -57,20 +63,21 @@ export default class KvDump extends BaseCommand {
 /** Ends early when nobody reads stdout any more, as in `| head`. @returns how many items were written */
 async function dump(
   items: AsyncIterable<ItemOrHash>,
-  out: TextOutput,
+  file: OutputFile | undefined,
   onProgress: (count: number) => void,
 ): Promise<number> {
+  const write = (text: string): Promise<void> | void => (file === undefined ? writeStdout(text) : file.write(text));
   let count = 0;
   let lines = '';
   for await (const item of items) {
     lines += writeJsonLine(item);
     count++;
     if (lines.length < WRITE_CHARACTERS) continue;
-    await out.write(lines);
+    await write(lines);
     lines = '';
-    if (nobodyReads()) break;
+    if (file === undefined && nobodyReads()) break;
     onProgress(count);
   }
-  await out.write(lines);
+  await write(lines);
   return count;
 }

@@ -3,7 +3,7 @@ import { presentValue, typedKey } from '../../../base/bytes.js';
 import { BaseCommand, connectionFlags, withClient } from '../../base-command.js';
 import { NegativeAnswer } from '../../failure.js';
 import { keyArg } from '../../kv-flags.js';
-import { writeOutput } from '../../output.js';
+import { checkOutput, replaceFiles } from '../../output-file.js';
 import { readableTtl, printValue } from '../../values.js';
 
 export default class KvGet extends BaseCommand {
@@ -44,7 +44,7 @@ export default class KvGet extends BaseCommand {
     );
     if (found === undefined) throw new NegativeAnswer(`no such key: ${args.key}`);
     const { value, version } = found;
-    await this.show(args.key, value, flags.output);
+    this.show(args.key, value, flags.output);
     if (state !== undefined) {
       const lives = state.ttlMs === null ? 'lives for ever' : `${readableTtl(state.ttlMs)} to live`;
       this.logToStderr(`version ${version}, ${value.length} bytes, ${lives}`);
@@ -57,14 +57,16 @@ export default class KvGet extends BaseCommand {
     key: string,
     flags: Parameters<typeof withClient>[0] & { output?: string | undefined },
   ): Promise<object> {
+    // The value would be lost if the file turned out to be unwritable after the deletion.
+    if (flags.output !== undefined) checkOutput(flags.output);
     const value = await withClient(flags, (client) => client.getAndDelete(typedKey(key)));
     if (value === undefined) throw new NegativeAnswer(`no such key: ${key}`);
-    await this.show(key, value, flags.output);
+    this.show(key, value, flags.output);
     return { key, ...presentValue(value) };
   }
 
-  private async show(key: string, value: Buffer, output: string | undefined): Promise<void> {
-    if (output !== undefined) await writeOutput(output, value);
+  private show(key: string, value: Buffer, output: string | undefined): void {
+    if (output !== undefined) replaceFiles({ path: output, content: value });
     else if (!this.jsonEnabled()) printValue(key, value);
   }
 }

@@ -1,6 +1,6 @@
 import { Flags } from '@oclif/core';
 import { X509Certificate } from 'node:crypto';
-import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readdirSync, readFileSync } from 'node:fs';
 import { isIP } from 'node:net';
 import { join, resolve } from 'node:path';
 import { NODE_UNIT } from '../../../security/node-security.js';
@@ -11,6 +11,7 @@ import { DEFAULT_PLACES, place } from '../../../cluster/default-layout.js';
 import { BaseCommand } from '../../base-command.js';
 import type { CertificateAndKey, Validity } from '../../certificate-authority.js';
 import { programName } from '../../program.js';
+import { type FileContent, replaceFiles } from '../../output-file.js';
 
 const DAY_MS = 86_400_000;
 /** Clocks differ. */
@@ -89,11 +90,14 @@ export default class TlsInit extends BaseCommand {
     // Few commands want it.
     const { newAuthority, signedBy } = await import('../../certificate-authority.js');
     mkdirSync(dir, { recursive: true });
-    if (isNew) write(dir, AUTHORITY, await newAuthority('dcache', validFor(AUTHORITY_DAYS)));
-    const authority = readAuthority(dir);
+    const authority = isNew ? await newAuthority('dcache', validFor(AUTHORITY_DAYS)) : readAuthority(dir);
+    const files = isNew ? filesOf(dir, AUTHORITY, authority) : [];
     for (const holder of holders) {
-      write(dir, holder.name, await signedBy(authority, { ...holder, validity: validFor(flags.days) }));
+      files.push(
+        ...filesOf(dir, holder.name, await signedBy(authority, { ...holder, validity: validFor(flags.days) })),
+      );
     }
+    replaceFiles(...files);
     this.log(told(dir, holders));
     return { dir, authority: join(dir, `${AUTHORITY}.pem`), certificates: holders };
   }
@@ -164,17 +168,12 @@ function validFor(days: number): Validity {
   return { from: new Date(nowMs - EARLIER_MS), to: new Date(nowMs + days * DAY_MS) };
 }
 
-/** Nodes that read them while they are replaced wait for both. */
-function write(dir: string, name: string, { cert, key }: CertificateAndKey): void {
-  const files = [
-    [`${name}-key.pem`, key, 0o600],
-    [`${name}.pem`, cert, 0o644],
-  ] as const;
-  for (const [file, text, mode] of files) {
-    const path = join(dir, file);
-    writeFileSync(`${path}.new`, text, { mode });
-    renameSync(`${path}.new`, path);
-  }
+/** A node that reads the two files while they are being replaced waits until they match. */
+function filesOf(dir: string, name: string, { cert, key }: CertificateAndKey): FileContent[] {
+  return [
+    { path: join(dir, `${name}-key.pem`), content: key, mode: 0o600 },
+    { path: join(dir, `${name}.pem`), content: cert, mode: 0o644 },
+  ];
 }
 
 function told(dir: string, holders: readonly Holder[]): string {
