@@ -41,11 +41,9 @@ export function handleInterrupt(onInterrupt: () => void): () => void {
 /** Runs `cleanup` if the process exits, or a stop signal terminates it, before the returned function is called. */
 export function cleanUpOnExit(cleanup: () => void): () => void {
   cleanups.add(cleanup);
-  process.once('exit', cleanup);
   updateListeners();
   return () => {
     cleanups.delete(cleanup);
-    process.off('exit', cleanup);
     updateListeners();
   };
 }
@@ -57,9 +55,13 @@ export function cleanUpOnExit(cleanup: () => void): () => void {
 export function exitBySignal(signal: NodeJS.Signals): void {
   // The first process of a container is immune to default actions.
   if (process.pid === 1) process.exit(128 + constants.signals[signal]);
-  for (const cleanup of cleanups) cleanup();
+  runCleanups();
   process.removeAllListeners(signal);
   process.kill(process.pid, signal);
+}
+
+function runCleanups(): void {
+  for (const cleanup of cleanups) cleanup();
 }
 
 function onSignal(signal: NodeJS.Signals): void {
@@ -89,6 +91,8 @@ function updateListeners(): void {
   const isNeeded = registrations.length > 0 || cleanups.size > 0 || ignoresDuplicates;
   if (isNeeded === isListening) return;
   isListening = isNeeded;
+  if (isNeeded) process.on('exit', runCleanups);
+  else process.off('exit', runCleanups);
   for (const signal of STOP_SIGNALS) {
     if (isNeeded) process.on(signal, onSignal);
     else process.off(signal, onSignal);
