@@ -554,13 +554,21 @@ export class ShardStore implements DataPlane, DataLinkHandler {
     this.reporter.onReport(reportOf(this.groups?.reporting ?? [], node, nowMs), nowMs);
   }
 
+  private tryRaiseCap(isRefilling: boolean): boolean {
+    const { memory } = this;
+    if (memory === undefined || this.parts.tryRaiseCap?.(memory.neededCapBytes, isRefilling) !== true) return false;
+    memory.onCapRaised();
+    return true;
+  }
+
   /** With a cap that is too low for its part, this node would be sent the same segments again and again. */
   private watchRefill(nowMs: number): void {
     const replicas = [...(this.groups?.replicas() ?? [])];
     if (replicas.every(({ isInSync }) => isInSync)) this.refillPause.onInSync();
+    if (this.memory?.exceedsCap === true) this.tryRaiseCap(false);
     if (!replicas.some(({ lacksMemory }) => lacksMemory)) return;
     const pauseMs = this.refillPause.onLack(nowMs);
-    if (pauseMs === undefined) return;
+    if (pauseMs === undefined || this.tryRaiseCap(true)) return;
     const { maxBytes } = this.parts.memoryRules;
     this.parts.logger.warn(
       { maxBytes, pauseMs },

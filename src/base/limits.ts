@@ -158,6 +158,7 @@ export const LIMITS = {
   maxRedisRequestBytes: 65 * MIB,
   /** Connections to the Redis port; idle ones cost little. */
   maxRedisConnections: 50_000,
+  maxHttpConnections: 64,
   /** Requests that one of them has under way; the next ones wait in its socket. */
   maxRequestsPerRedisConnection: 1_024,
   /** Requests that all of them have under way. */

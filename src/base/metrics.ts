@@ -46,9 +46,9 @@ export const METRICS = {
   refusedConnections: {
     type: 'counter',
     name: 'dcache_refused_connections_total',
-    help: 'Connections refused at the TLS of this node, by reason: plain text, no handshake, a certificate that is not valid, or not a node.',
+    help: 'Connections that this node has refused, by reason: plain text, no handshake, a certificate that is not valid, not a node, or beyond the limit of client connections.',
     labels: ['reason'],
-    values: ['plain', 'handshake', 'certificate', 'not-a-node'],
+    values: ['plain', 'handshake', 'certificate', 'not-a-node', 'limit'],
   },
   failedLogins: {
     type: 'counter',

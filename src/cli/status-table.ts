@@ -3,6 +3,7 @@ import type { ClusterReport, NodeReport } from '../reports/cluster-report.js';
 import { presentBytes, presentTime } from '../base/amounts.js';
 import {
   obstacles,
+  memoryLimitSentence,
   MORE_DISK,
   recoveryLines,
   diskTroubles,
@@ -29,7 +30,14 @@ export function statusTable(report: ClusterReport, room = Infinity): string {
   const lines = [...obstacles(report), ...recoveryLines(nodes), ...waitingPlaces(report), ...disks];
   const undone = undoneSentence(report);
   if (undone !== undefined) lines.push(`${undone}; ${TAKE_NOTE}`);
-  const paragraphs = [table, lines.join('\n'), summary(report), savingSentence(report), versionSentence(report)];
+  const paragraphs = [
+    table,
+    memoryLimitSentence(report),
+    lines.join('\n'),
+    summary(report),
+    savingSentence(report),
+    versionSentence(report),
+  ];
   return paragraphs.filter((paragraph) => paragraph !== '').join('\n\n');
 }
 

@@ -263,6 +263,7 @@ export class ClientServer {
     visitor: Visitor,
     call: ServerUnaryCall<unknown, unknown>,
   ): Promise<WireReply> {
+    visitor.checkConnection(false);
     const reply = await this.service.execute(visitor, readRequest(request), timeoutOf(call), false);
     assert(reply.type !== 'pinned', 'a unary get does not ask for a pinned value');
     return writeReply(reply);

@@ -156,6 +156,7 @@ export class SessionServer {
       this.parts.service.checkFounded(this.clusterId);
       if (forwarded && !this.parts.visitor.mayForward)
         throw new DcacheError('NOT_ALLOWED', 'only nodes of this cluster forward requests');
+      this.parts.visitor.checkConnection(forwarded);
       const request = readRequest(wire);
       if (valueBytes > 0) this.uploads.announce(id, request, valueBytes, timeoutMs, forwarded);
       else if (hasCountedValue(request)) this.uploads.addWhole(id, request, timeoutMs, forwarded);

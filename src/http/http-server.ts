@@ -16,6 +16,7 @@ import { isOwnName, type Question, readQuestion, Refusal } from './http-question
 import { pageFile } from './page-file.js';
 import { visitorWith } from '../security/basic-login.js';
 import type { PortGuard } from '../security/port-guard.js';
+import { LIMITS } from '../base/limits.js';
 
 /** The answer to one question about a node. `details` are shown either way. */
 export type Health =
@@ -51,7 +52,6 @@ export interface HttpServer {
 }
 
 const DEFAULT_HOST = '127.0.0.1';
-const MAX_CONNECTIONS = 64;
 const MAX_HEADER_BYTES = 8 * 1024;
 const REQUEST_TIMEOUT_MS = 5_000;
 const IDLE_TIMEOUT_MS = 5_000;
@@ -254,12 +254,12 @@ async function listen(server: Server, host: string, port: number): Promise<Addre
  * Bounds the connections of a server: one more takes the place of the oldest that asks for nothing, so that whoever keeps connections open for
  * later does not keep a health check out.
  */
-class ConnectionLimit {
+class IdleEviction {
   private readonly open = new Set<Socket>();
   private readonly asking = new Set<Socket>();
 
   add(socket: Socket): void {
-    if (this.open.size >= MAX_CONNECTIONS) {
+    if (this.open.size >= LIMITS.maxHttpConnections) {
       const idle = [...this.open].find((other) => !this.asking.has(other));
       (idle ?? socket).destroy();
       if (idle === undefined) return;
@@ -298,7 +298,7 @@ function guardConnections(server: Server, guard: PortGuard): void {
 /** @throws {DcacheError} PORT_IN_USE or CONFIG_INVALID when the port cannot be opened; nothing is left open then */
 export async function startHttpServer(options: HttpServerOptions): Promise<HttpServer> {
   const { host = DEFAULT_HOST, logger, guard } = options;
-  const limit = new ConnectionLimit();
+  const limit = new IdleEviction();
   const server = createServer(
     {
       maxHeaderSize: MAX_HEADER_BYTES,

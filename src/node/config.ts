@@ -25,10 +25,13 @@ import {
 import type { Founder } from '../cluster/speaker.js';
 import { isEvictionPolicy, type MemoryRules, POLICIES } from '../store/reclaim/memory-cap.js';
 import { resolveDataDir } from './data-dir.js';
-import { type EccConfig, refuseEccOptions, resolveEcc } from './ecc-config.js';
+import { type EccConfig, leastMemoryBytes, refuseEccOptions, resolveCode, resolveEcc } from './ecc-config.js';
 import type { NodeOptions } from './node-options.js';
 import { address, invalid, InvalidOption, parseBytes, whole } from './option-checks.js';
 import { SETTING_NAMES, settingOf, SETTINGS } from './settings.js';
+import { type Cgroup, derivedLimitBytes, DerivedMemoryRules } from './memory-limit.js';
+import { type ConnectionBudget, planConnections } from '../security/connection-limits.js';
+import { type MachineLimits, NO_LIMITS } from '../system/machine-limits.js';
 
 export interface NodeConfig {
   readonly mode: Mode;
@@ -58,7 +61,11 @@ export interface NodeConfig {
   readonly logFormat: LogFormat;
   readonly timings: ControlTimings;
   readonly snapshots: SnapshotPolicy;
+  /** A `DerivedMemoryRules`, whose limit may rise, unless `--max-memory` is given. */
   readonly memoryRules: MemoryRules;
+  /** Undefined if it does not limit the memory. */
+  readonly cgroup: Cgroup | undefined;
+  readonly connections: ConnectionBudget;
   readonly compression: CompressionRules;
   /** Undefined: plain text, and every caller is believed. */
   readonly security: SecurityOptions | undefined;
@@ -79,9 +86,9 @@ const MAX_MAX_MEMORY_BYTES = 16 * 1024 ** 3;
  * @param placeNumber the place of the default layout that gives what `options` leave out.
  * Throws CONFIG_INVALID.
  */
-export function resolveConfig(options: NodeOptions, placeNumber: number): NodeConfig {
+export function resolveConfig(options: NodeOptions, placeNumber: number, machine = NO_LIMITS): NodeConfig {
   try {
-    return resolve(withPlainWords(options), placeNumber);
+    return resolve(withPlainWords(options), placeNumber, machine);
   } catch (error) {
     throw error instanceof InvalidOption ? error.named(options.origins ?? {}) : error;
   }
@@ -97,7 +104,7 @@ function withPlainWords(options: NodeOptions): NodeOptions {
   return { ...options, ...(Object.fromEntries(given) as Partial<NodeOptions>) };
 }
 
-function resolve(options: NodeOptions, placeNumber: number): NodeConfig {
+function resolve(options: NodeOptions, placeNumber: number, machine: MachineLimits): NodeConfig {
   const basePort = basePortOf(options);
   const defaults = place(placeNumber, basePort);
   const mode = resolveMode(options.mode);
@@ -123,7 +130,10 @@ function resolve(options: NodeOptions, placeNumber: number): NodeConfig {
   if (!isLogFormat(logFormat)) throw invalid('logFormat', logFormat, LOG_FORMATS.join(', '));
   const timings = resolveTimings(options);
   const founders = resolveFounders(options, nodesOf(options), nodeId, controlListen);
-  const memoryRules = resolveMemoryRules(options);
+  // The nodes of the default layout run on one machine, usually as children of one `cluster start`.
+  const nodesHere = (options.peers ?? []).length === 0 ? founders.length : 1;
+  const cgroup = machine.memoryBytes === Infinity ? undefined : { limitBytes: machine.memoryBytes, nodes: nodesHere };
+  const memoryRules = resolveMemoryRules(options, founders.length, cgroup);
   const withZone = { ...options, zone: options.zone ?? advertiseHost };
   if (mode === 'raft') refuseEccOptions(options);
   return {
@@ -151,6 +161,8 @@ function resolve(options: NodeOptions, placeNumber: number): NodeConfig {
       keptEntries: whole('keptEntries', options.keptEntries ?? SETTINGS.keptEntries.default, 0, 2 ** 32),
     },
     memoryRules,
+    cgroup,
+    connections: planConnections(machine.openFiles),
     compression: resolveCompression(options),
     security: resolveSecurity(options),
     redisHangsUp: options.redisHangUp ?? false,
@@ -259,17 +271,22 @@ function resolveTimings(options: NodeOptions): ControlTimings {
   return { tickMs, heartbeatTicks, electionTicks, hangMs };
 }
 
-function resolveMemoryRules(options: NodeOptions): MemoryRules {
+function resolveMemoryRules(options: NodeOptions, nodes: number, cgroup: Cgroup | undefined): MemoryRules {
   const policy = options.eviction ?? 'noeviction';
   if (!isEvictionPolicy(policy)) throw invalid('eviction', policy, POLICIES.join(', '));
   const text = String(options.maxMemory ?? SETTINGS.maxMemory.default);
-  const maxBytes = text === 'off' ? Infinity : parseBytes(text);
-  if (
-    maxBytes === undefined ||
-    maxBytes < MIN_MAX_MEMORY_BYTES ||
-    (text !== 'off' && maxBytes > MAX_MAX_MEMORY_BYTES)
-  ) {
-    throw invalid('maxMemory', text, 'bytes from 1mb to 16gb, like 512mb, 2gb or 1073741824, or off');
+  if (text === 'auto' && cgroup !== undefined) {
+    const derived = derivedLimitBytes(cgroup);
+    const maxBytes =
+      resolveMode(options.mode) === 'raft'
+        ? Math.min(derived, MAX_MAX_MEMORY_BYTES)
+        : Math.max(derived, leastMemoryBytes(resolveCode(options, nodes)));
+    return new DerivedMemoryRules({ maxBytes, policy }, cgroup);
+  }
+  const isOff = text === 'off' || text === 'auto';
+  const maxBytes = isOff ? Infinity : parseBytes(text);
+  if (maxBytes === undefined || maxBytes < MIN_MAX_MEMORY_BYTES || (!isOff && maxBytes > MAX_MAX_MEMORY_BYTES)) {
+    throw invalid('maxMemory', text, 'bytes from 1mb to 16gb, like 512mb, 2gb or 1073741824, or off, or auto');
   }
   if (maxBytes === Infinity && policy !== 'noeviction') {
     throw invalid('eviction', policy, 'noeviction as long as --max-memory sets no cap: nothing would ever be evicted');

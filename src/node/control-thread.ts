@@ -17,11 +17,14 @@ import { DcacheError } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
 import type { LogLevel } from '../base/log.js';
 import { pulseReader } from './pulse.js';
+import { ConnectionLimit } from '../security/connection-limits.js';
 
 export interface ControlThreadOptions {
   readonly control: ControlOptions;
   readonly controlListen: string;
   readonly dataFolder: string;
+  /** Of the control port. */
+  readonly maxConnections: number;
   readonly logLevel: LogLevel;
   readonly logFormat: LogFormat;
   /** Undefined: the ports are open. */
@@ -68,7 +71,9 @@ async function createControlActor(
   const files = new SnapshotFolder(snapshotFolder(dataFolder));
   await files.removeUnfinished();
   const transport = new GrpcPeerTransport(security.dialer);
-  const guard = security.guardNodes({ protocols: ['h2'], refusal: '' });
+  const guard = new ConnectionLimit(options.maxConnections).guard(
+    security.guardNodes({ protocols: ['h2'], refusal: '' }),
+  );
   const server = new PeerServer(logger, (speaker) => transport.onGreeted(speaker), guard);
   try {
     await server.listen(controlListen);

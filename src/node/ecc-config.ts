@@ -149,10 +149,15 @@ function resolveEccTimings(options: NodeOptions, { tickMs, electionTicks }: Cont
   return timings;
 }
 
+/** The lowest memory limit with which a node of this code can hold values, in whole MiB. */
+export function leastMemoryBytes({ k, m }: Code): number {
+  return Math.ceil(leastCapBytes({ k, m, layout: STANDARD_LAYOUT }) / 1024 ** 2) * 1024 ** 2;
+}
+
 /** A cap of which what has to be held back leaves next to nothing would refuse every write. Throws CONFIG_INVALID. */
 function checkCap({ maxBytes }: MemoryRules, { k, m }: Code): void {
   const shape = { k, m, layout: STANDARD_LAYOUT };
-  const least = Math.ceil(leastCapBytes(shape) / 1024 ** 2);
+  const least = leastMemoryBytes(shape) / 1024 ** 2;
   if (maxBytes >= least * 1024 ** 2) return;
   throw invalid(
     'maxMemory',

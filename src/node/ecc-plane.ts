@@ -26,6 +26,9 @@ import { compressionOf } from './config.js';
 import type { EccConfig } from './ecc-config.js';
 import type { NodePlane, NodePlaneParts } from './node-plane.js';
 import { Persistence } from './persistence.js';
+import { DerivedMemoryRules } from './memory-limit.js';
+import { presentBytes } from '../base/amounts.js';
+import { ConnectionLimit } from '../security/connection-limits.js';
 
 /** The main thread and the control thread want their cores, too. */
 const MAX_CODEC_THREADS = 4;
@@ -59,7 +62,8 @@ export class EccPlane implements NodePlane {
     this.persistence = new Persistence({
       self: this.self,
       dataFolder: config.dataFolder,
-      maxBytes: config.memoryRules.maxBytes,
+      // A derived limit rises to what is read, and says nothing about how much disk space the node will need.
+      maxBytes: config.memoryRules instanceof DerivedMemoryRules ? Infinity : config.memoryRules.maxBytes,
       logger: logger.child('values'),
       persist,
       checkpoints: () => this.store.checkpoints,
@@ -87,6 +91,7 @@ export class EccPlane implements NodePlane {
       files: new SnapshotFolder(snapshotFolder(config.dataFolder)),
       recoveryRate: settings.recoveryRate,
       memoryRules: config.memoryRules,
+      tryRaiseCap: (neededBytes, isRefilling) => this.tryRaiseCap(neededBytes, isRefilling),
       code: { k, m },
       scrubIntervalMs: settings.scrubIntervalMs,
       rebuildDelayMs: settings.rebuildDelayMs,
@@ -106,6 +111,7 @@ export class EccPlane implements NodePlane {
     const logger = this.parts.logger.child('data-port');
     const forwardingServer = new ForwardingServer(service, logger);
     this.forwardingServer = forwardingServer;
+    const limit = new ConnectionLimit(config.connections.peers);
     this.links = await openDataLinks({
       listen: this.settings.dataListen,
       self: this.linkSelf,
@@ -117,7 +123,7 @@ export class EccPlane implements NodePlane {
           : undefined,
       logger,
       metrics,
-      security,
+      security: { dialer: security.dialer, guardNodes: (protocol) => limit.guard(security.guardNodes(protocol)) },
     });
     this.store.start(this.links);
   }
@@ -140,6 +146,17 @@ export class EccPlane implements NodePlane {
     await this.forwardingServer?.close(FORWARDING_GRACE_MS);
     await Promise.all([this.links?.close(), this.codecPool?.close(), this.persistence.stop()]);
     await this.persistence.folder.close();
+  }
+
+  private tryRaiseCap(neededBytes: number, isRefilling: boolean): boolean {
+    const { config, logger } = this.parts;
+    const rules = config.memoryRules;
+    if (!(rules instanceof DerivedMemoryRules) || !rules.raise(neededBytes, isRefilling)) return false;
+    logger.warn(
+      { maxBytes: rules.maxBytes, cgroupBytes: rules.cgroup.limitBytes },
+      `the existing data exceed the derived memory limit, which is raised to ${presentBytes(rules.maxBytes)}: give the cgroup more memory, or set --max-memory`,
+    );
+    return true;
   }
 
   /** Without parity positions nothing is ever coded, but the smallest code there is stands in for none. */

@@ -59,6 +59,7 @@ import { SlotOwnersOfNode } from './redis-slot-owners.js';
 import { ScriptSearch } from './script-search.js';
 import { newSpeaker } from './speaker-of-node.js';
 import type { Calling } from './start-line.js';
+import { ConnectionLimit } from '../security/connection-limits.js';
 
 /** How long a stopping node goes on answering what it has accepted. */
 const DRAIN_MS = 5_000;
@@ -197,18 +198,24 @@ export class Node {
       watch,
       setKeyEvents: (letters, there) => this.admin.setKeyEvents(letters, there),
     });
+    const onRefused = (): void => this.metrics.counter('refusedConnections', { reason: 'limit' }).add();
+    const clients = new ConnectionLimit(config.connections.clients, config.connections.peers, onRefused);
     this.clientServer = new ClientServer(
       service,
       this.admin,
       budgets,
       logger.child('client-port'),
       linkPeer,
-      this.security.guardClients({ protocols: ['h2'], refusal: '' }),
+      clients.guard(this.security.guardClients({ protocols: ['h2'], refusal: '' })),
       this.pubSub,
     );
     if (config.redisListen !== undefined) {
       const node = describeNode(config, store, service, config.redisListen, this.scripts, this.pubSub);
-      this.redisServer = new RedisServer(node, logger.child('redis-port'), this.security.guardClients(REDIS));
+      this.redisServer = new RedisServer(
+        node,
+        logger.child('redis-port'),
+        clients.guard(this.security.guardClients(REDIS)),
+      );
     }
     if (config.redisClusterListen !== undefined) {
       const owners = new SlotOwnersOfNode(config.nodeId, config.redisClusterAddress, store);
@@ -224,7 +231,7 @@ export class Node {
       this.redisClusterServer = new RedisServer(
         node,
         logger.child('redis-cluster-port'),
-        this.security.guardClients(REDIS),
+        clients.guard(this.security.guardClients(REDIS)),
       );
     }
   }
@@ -307,6 +314,7 @@ export class Node {
       security: config.security,
       control: this.controlOptions(),
       controlListen: config.controlListen,
+      maxConnections: config.connections.peers,
       dataFolder: config.dataFolder,
       logLevel: config.logLevel,
       logFormat: config.logFormat,
@@ -502,7 +510,7 @@ export class Node {
     this.httpServer = await startHttpServer({
       ...address,
       logger: this.logger.child('http'),
-      guard: this.security.guardClients(HTTP),
+      guard: new ConnectionLimit(this.config.connections.http).guard(this.security.guardClients(HTTP)),
       access: this.service.access,
       health: () => healthOf(this.notServing),
       readiness: () => healthOf(this.store.notReady),

@@ -10,6 +10,8 @@ import type { RpcServer } from '../actors/rpc-server.js';
 import { isLoopback, parseAddress } from '../base/address.js';
 import type { NodeConfig } from './config.js';
 import { VERSION } from './version.js';
+import { DerivedMemoryRules } from './memory-limit.js';
+import { LIMITS } from '../base/limits.js';
 
 /** @param owners at the port for cluster clients */
 export function describeNode(
@@ -40,7 +42,11 @@ export function describeNode(
       return plane.map?.m ?? Math.floor(((plane.currentView?.members.length ?? 1) - 1) / 2);
     },
     evictionPolicy: config.memoryRules.policy,
-    maxMemoryBytes: config.memoryRules.maxBytes,
+    get maxMemoryBytes() {
+      return config.memoryRules.maxBytes;
+    },
+    isMaxMemoryDerived: config.memoryRules instanceof DerivedMemoryRules,
+    maxClients: Math.min(config.connections.clients, LIMITS.maxRedisConnections),
     get usedMemoryBytes() {
       return plane.storeStats.bytes;
     },

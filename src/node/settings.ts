@@ -237,12 +237,13 @@ export const SETTINGS = {
     default: 'off, what clients leave',
     onlyIn: 'ecc',
   },
-  /** Bytes that the store may hold: a whole number, or one with a unit like `512mb`; `off` for no cap. */
+  /** Bytes that the store may hold: a whole number, or one with a unit like `512mb`; `off` for no cap; `auto` derives it from the cgroup. */
   maxMemory: {
     kind: 'text or whole number',
-    description: 'most that the node may hold for data, everything counted; in raft mode the leader decides for all',
-    helpValue: 'BYTES|512mb|2gb|off',
-    default: 'off',
+    description:
+      'most that the node may hold for data, everything counted; in raft mode the leader decides for all. auto derives it from the memory limit of the cgroup, and is off without one',
+    helpValue: 'BYTES|512mb|2gb|auto|off',
+    default: 'auto',
   },
   /** What happens when that is reached: noeviction, lru or ttl. */
   eviction: {

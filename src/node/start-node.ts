@@ -7,6 +7,10 @@ import { placeOf } from '../cluster/default-layout.js';
 import { Node, type NodeListener } from './node.js';
 import type { NodeOptions } from './node-options.js';
 import { callingOf, type Calling } from './start-line.js';
+import { DerivedMemoryRules, mayExceed } from './memory-limit.js';
+import { presentBytes } from '../base/amounts.js';
+import { LIMITS } from '../base/limits.js';
+import { readMachineLimits } from '../system/machine-limits.js';
 
 export interface StartedNode {
   readonly node: Node;
@@ -21,8 +25,9 @@ export interface StartedNode {
  */
 export async function startNode(options: NodeOptions, listener: NodeListener, program: string): Promise<StartedNode> {
   const fixed = options.id === undefined ? undefined : (placeOf(options.id) ?? 1);
+  const machine = readMachineLimits();
   const startAt = (number: number): Promise<StartedNode> => {
-    const config = resolveConfig(options, number);
+    const config = resolveConfig(options, number, machine);
     return startWith(config, listener, callingOf(options, config, program));
   };
   if (fixed !== undefined || options.listen !== undefined) return startAt(fixed ?? 1);
@@ -48,6 +53,7 @@ async function startWith(config: NodeConfig, listener: NodeListener, calling: Ca
     fields: { node: config.nodeId },
   });
   warnIfExposed(config, logger);
+  logLimits(config, logger);
   try {
     return { node: await Node.start(config, logger, listener, calling), closeLog: close };
   } catch (error) {
@@ -62,6 +68,26 @@ function warnIfExposed(config: NodeConfig, logger: Logger): void {
     { client: config.clientListen, control: config.controlListen },
     'this node listens beyond loopback and believes everybody who reaches it: --cluster-secret-file protects the nodes, --tls-cert the clients as well',
   );
+}
+
+function logLimits({ memoryRules, cgroup, connections }: NodeConfig, logger: Logger): void {
+  if (connections.clients < LIMITS.maxRedisConnections) {
+    const message = `at most ${connections.clients} client connections fit the limit of open files; raise that (ulimit -n) for more`;
+    logger.info({ maxClients: connections.clients }, message);
+  }
+  if (cgroup === undefined) return;
+  const { maxBytes } = memoryRules;
+  const fields = { maxBytes, cgroupBytes: cgroup.limitBytes, nodesInCgroup: cgroup.nodes };
+  const cgroupLimit = `the cgroup limit of ${presentBytes(cgroup.limitBytes)}`;
+  if (memoryRules instanceof DerivedMemoryRules) {
+    logger.info(
+      fields,
+      `the memory limit is ${presentBytes(maxBytes)}, derived from ${cgroupLimit}; --max-memory overrides it`,
+    );
+  }
+  if (mayExceed(cgroup, maxBytes)) {
+    logger.warn(fields, `a full node may exceed ${cgroupLimit} and be killed: raise that limit, or lower --max-memory`);
+  }
 }
 
 function allTaken(places: number, cause: DcacheError): DcacheError {

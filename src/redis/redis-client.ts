@@ -35,6 +35,9 @@ export interface RedisNode {
   readonly evictionPolicy: string;
   /** Infinity without a cap. */
   readonly maxMemoryBytes: number;
+  /** Whether that comes from the cgroup, and not from `--max-memory`. */
+  readonly isMaxMemoryDerived: boolean;
+  readonly maxClients: number;
   /** Now: what the store holds. */
   readonly usedMemoryBytes: number;
   readonly clusterId: string;

@@ -99,9 +99,10 @@ export class RedisServer {
   }
 
   private onConnection(socket: Socket, identity: Identity): void {
-    if (this.connections.size >= LIMITS.maxRedisConnections) {
+    if (identity.excess !== undefined || this.connections.size >= LIMITS.maxRedisConnections) {
       socket.on('error', () => socket.destroy());
-      socket.end('-ERR max number of clients reached\r\n');
+      // Closing with unread input would reset the connection, and could cost the client this reply.
+      socket.resume().end('-ERR max number of clients reached\r\n');
       return;
     }
     const address = `${socket.remoteAddress}:${socket.remotePort}`;

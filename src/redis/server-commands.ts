@@ -205,6 +205,8 @@ function memory(node: RedisNode): Section {
     used_memory_rss: resident,
     used_memory_rss_human: megabytes(resident),
     maxmemory: maxMemory(node),
+    maxmemory_human: megabytes(Number(maxMemory(node))),
+    dcache_maxmemory_from_cgroup: Number(node.isMaxMemoryDerived),
     maxmemory_policy: evictionPolicy(node),
     number_of_cached_scripts: node.scripts.texts.count,
   };
@@ -227,8 +229,9 @@ async function keyspace(client: RedisClient): Promise<Section> {
 
 const SECTIONS: Readonly<Record<string, (client: RedisClient) => Section | Promise<Section>>> = {
   server: ({ node }) => server(node),
-  clients: ({ others }) => ({
+  clients: ({ others, node }) => ({
     connected_clients: others.size,
+    maxclients: node.maxClients,
     blocked_clients: [...others].filter(({ wait }) => wait !== undefined).length,
     pubsub_clients: [...others].filter(({ isListening }) => isListening).length,
   }),

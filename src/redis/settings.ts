@@ -30,7 +30,7 @@ export function settingsOf(node: RedisNode): Readonly<Record<string, string>> {
     'slave-read-only': 'yes',
     maxmemory: maxMemory(node),
     'maxmemory-policy': evictionPolicy(node),
-    maxclients: String(LIMITS.maxRedisConnections),
+    maxclients: String(node.maxClients),
     'proto-max-bulk-len': String(LIMITS.maxValueBytes),
     'slowlog-log-slower-than': String(SLOW_MS * 1000),
     'slowlog-max-len': String(MOST_SLOW_REQUESTS),

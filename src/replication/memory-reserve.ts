@@ -113,7 +113,7 @@ export function mostPlaces(capBytes: number, shape: NodeShape): number {
  * Grants are not taken back, every partition keeps a segment open, and a region of the pool counts in full though little of it be in use: with
  * less, a node could be full of promises, and hold nothing.
  */
-function isEnough(capBytes: number, shape: NodeShape): boolean {
+export function isEnough(capBytes: number, shape: NodeShape): boolean {
   const reserve = reserveBytes(capBytes, shape);
   const partitions = partitionsHeld(shape);
   const promised =

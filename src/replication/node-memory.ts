@@ -16,6 +16,8 @@ import type { SlabPool } from '../store/slab-pool.js';
 import { type MemoryRules } from '../store/reclaim/memory-cap.js';
 import type { KeptSums } from './kept-sums.js';
 import {
+  isEnough,
+  leastCapBytes,
   mostPlaces,
   partitionsHeld,
   reserveBytes,
@@ -52,6 +54,8 @@ interface Share {
   readonly slackBytes: number;
   readonly usualGrantBytes: number;
   readonly mostPlaces: number;
+  /** The least cap for the places that the node holds, if its own is too low for them; otherwise 0. */
+  readonly wantedCapBytes: number;
 }
 
 function shareOf({ maxBytes }: MemoryRules, shape: NodeShape): Share {
@@ -62,6 +66,7 @@ function shareOf({ maxBytes }: MemoryRules, shape: NodeShape): Share {
     slackBytes: isLimited ? slackBytes(maxBytes, shape) : 0,
     usualGrantBytes: usualGrantBytes(maxBytes, shape),
     mostPlaces: mostPlaces(maxBytes, shape),
+    wantedCapBytes: isLimited && !isEnough(maxBytes, shape) ? leastCapBytes(shape) : 0,
   };
 }
 
@@ -94,6 +99,21 @@ export class NodeMemory {
     const { data, parity } = this.shape.places ?? {};
     if (places.data === data && places.parity === parity) return;
     this.shape = { ...this.shape, places };
+    this.share = shareOf(this.rules, this.shape);
+  }
+
+  /** Whether the cap is too low for what the node already has: its data, or its places, which were planned for a larger one. */
+  get exceedsCap(): boolean {
+    return this.isLimited && Math.max(this.heldBytes, this.share.wantedCapBytes) > this.rules.maxBytes;
+  }
+
+  /** The cap that these would need. */
+  get neededCapBytes(): number {
+    return Math.max(this.heldBytes + this.reserveBytes, this.share.wantedCapBytes);
+  }
+
+  /** `rules.maxBytes` has grown. */
+  onCapRaised(): void {
     this.share = shareOf(this.rules, this.shape);
   }
 

@@ -16,6 +16,13 @@ export interface Identity {
   readonly node: 'proven' | 'believed' | 'no';
   /** The common name of the certificate that it has shown. */
   readonly certificateName: string | undefined;
+  /** Set if the connection is beyond the limit of client connections (security/connection-limits.ts). */
+  readonly excess?: ExcessConnection;
+}
+
+/** It serves no client, and is closed within seconds unless it is another node's. */
+export interface ExcessConnection {
+  keepForNode(): void;
 }
 
 /** Of a connection that has shown nothing. */
@@ -151,6 +158,15 @@ export class Visitor {
   get mayForward(): boolean {
     const { node } = this.options.identity;
     return node === 'proven' || (node === 'believed' && this.access.believesNodes);
+  }
+
+  /** To be called before a request or link is served. Throws OVERLOADED to a client beyond the limit of connections. */
+  checkConnection(isOfNode: boolean): void {
+    const { excess } = this.options.identity;
+    if (excess === undefined) return;
+    if (this.isNode || (isOfNode && this.mayForward)) return excess.keepForNode();
+    const advice = 'close idle connections, or raise the limit of open files of the node';
+    throw new DcacheError('OVERLOADED', `max number of clients reached: ${advice}`);
   }
 
   /** Whoever is asking now; undefined where nobody is asked, and for somebody unknown. */

@@ -26,6 +26,8 @@ function describeNode(service: RpcServer, scripts: NodeScripts, owners: SlotOwne
     pubSub: newPubSub(service.topology, '', scripts.engine.watch),
     evictionPolicy: 'noeviction',
     maxMemoryBytes: Infinity,
+    isMaxMemoryDerived: false,
+    maxClients: 50_000,
     usedMemoryBytes: 0,
     copies: 1,
   };

@@ -117,6 +117,8 @@ export interface ShardStoreParts extends ShardStoreEvents {
   readonly recoveryRate: number;
   /** For this node: everything that the data side holds. */
   readonly memoryRules: MemoryRules;
+  /** The node's existing share of the cluster does not fit. Returns whether `memoryRules.maxBytes` has been raised. */
+  readonly tryRaiseCap?: (neededBytes: number, isRefilling: boolean) => boolean;
   /** That it was started with. */
   readonly code: Code;
   /** How large values are cut; by LIMITS if left out. */

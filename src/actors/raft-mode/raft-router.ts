@@ -446,11 +446,12 @@ export class Router extends RequestRouter<RouterParts> {
 
   /** For all replicas, as far as every release among them knows it. */
   private get memoryRules(): MemoryRules {
-    const { memoryRules } = this.parts;
+    const { maxBytes, policy } = this.parts.memoryRules;
     const version = this.view?.clusterVersion ?? 0;
     return {
-      ...memoryRules,
-      ...(version >= KEEPS_LARGE_CLUSTER_VERSION && memoryRules.policy === 'lru' && { keepsLarge: true }),
+      maxBytes,
+      policy,
+      ...(version >= KEEPS_LARGE_CLUSTER_VERSION && policy === 'lru' && { keepsLarge: true }),
       ...(version >= COLLECTIONS_CLUSTER_VERSION && { knowsCollections: true }),
     };
   }

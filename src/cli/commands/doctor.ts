@@ -13,7 +13,8 @@ import { BaseCommand, connectionFlags, parseDuration, splitEndpoints } from '../
 import { checkCluster, type ClusterProbe } from '../doctor/cluster-checks.js';
 import { checkOwnCertificate, shownBy } from '../doctor/certificate-checks.js';
 import { presentFindings } from '../doctor/finding.js';
-import { checkAddons, checkDataFolder, checkNode, checkPorts } from '../doctor/machine-checks.js';
+import { checkAddons, checkDataFolder, checkLimits, checkNode, checkPorts } from '../doctor/machine-checks.js';
+import { readMachineLimits } from '../../system/machine-limits.js';
 
 export default class Doctor extends BaseCommand {
   static override summary = 'Look for what keeps nodes and clients from working, and say how to fix it';
@@ -53,7 +54,15 @@ export default class Doctor extends BaseCommand {
       checkPorts(flags.nodes, runsNode, flags['base-port']),
       checkCluster(splitEndpoints(flags.endpoints), probe, named),
     ]);
-    const findings = [checkNode(), ...checkAddons(), dataFolder, ...ports, ...own, ...cluster];
+    const findings = [
+      checkNode(),
+      ...checkAddons(),
+      ...checkLimits(readMachineLimits()),
+      dataFolder,
+      ...ports,
+      ...own,
+      ...cluster,
+    ];
     this.advise(presentFindings(findings));
     if (findings.some(({ state }) => state === 'problem')) process.exitCode = EXIT_NEGATIVE;
     return { findings };

@@ -4,7 +4,7 @@ import type { ClusterReport, NodeReport } from '../../reports/cluster-report.js'
 import { parseAddress } from '../../base/address.js';
 import { asDcacheError, reasonOf, UnsafeAddress } from '../../base/errors.js';
 import { startCommand } from '../start-command.js';
-import { MORE_DISK, diskTroubles, summary } from '../../reports/status/sentences.js';
+import { memoryLimitSentence, MORE_DISK, diskTroubles, summary } from '../../reports/status/sentences.js';
 import { checkCertificate, type ShownCertificate } from './certificate-checks.js';
 import { ok, problem, warning, type Finding } from './finding.js';
 
@@ -44,7 +44,8 @@ export async function checkCluster(
     .filter((_, i) => named || isUsed(endpoints[i], report))
     .map((finding) => (isDown(finding, report) ? { ...finding, fix: 'start it, as said below' } : finding));
   const [clocks, certificates] = await Promise.all([checkClocks(report, probe), checkCertificates(report, probe)]);
-  return [...told, checkService(report), ...checkStop(report), ...clocks, ...certificates];
+  const memory = memoryLimitSentence(report) === '' ? [] : [ok('cluster memory', memoryLimitSentence(report))];
+  return [...told, checkService(report), ...memory, ...checkStop(report), ...clocks, ...certificates];
 }
 
 /** One finding, and not one for each place of the default layout. */

@@ -11,10 +11,14 @@ import { parseAddress } from '../../base/address.js';
 import { place } from '../../cluster/default-layout.js';
 import { presentBytes } from '../../base/amounts.js';
 import { ok, problem, warning, type Finding } from './finding.js';
+import { derivedLimitBytes, mayExceed } from '../../node/memory-limit.js';
+import { planConnections } from '../../security/connection-limits.js';
+import type { MachineLimits } from '../../system/machine-limits.js';
 
 const require = createRequire(import.meta.url);
 /** Less room than this on the disk of the log is worth a word. */
 const LITTLE_ROOM_BYTES = 1024 ** 3;
+const FEW_CLIENTS = 1_000;
 /** 22.1 was the first to keep compiled code between runs, which halves the time that a command takes to start. */
 const RECOMMENDED_NODE = 22;
 
@@ -24,6 +28,24 @@ export function checkNode(version: string = process.versions.node, isBuiltIn = i
   if (Number(version.split('.')[0]) >= RECOMMENDED_NODE) return ok('Node', version);
   const message = `${version} works; commands start faster on ${RECOMMENDED_NODE} and later`;
   return warning('Node', message, `nvm install ${RECOMMENDED_NODE}, or https://nodejs.org`);
+}
+
+/** What a node that is started here derives from the limits of the machine. Limits that do not matter are not mentioned. */
+export function checkLimits({ memoryBytes, openFiles }: MachineLimits): Finding[] {
+  const findings: Finding[] = [];
+  if (memoryBytes < Infinity) {
+    const cgroup = { limitBytes: memoryBytes, nodes: 1 };
+    const maxBytes = derivedLimitBytes(cgroup);
+    const message = `this cgroup has ${presentBytes(memoryBytes)}; without --max-memory a single node in it holds up to ${presentBytes(maxBytes)}`;
+    const fix = 'give the container or service 512 MiB or more, since a node needs about 200 MiB beside its data';
+    findings.push(mayExceed(cgroup, maxBytes) ? warning('memory limit', message, fix) : ok('memory limit', message));
+  }
+  const { clients } = planConnections(openFiles);
+  if (clients < FEW_CLIENTS) {
+    const message = `the limit of ${openFiles} leaves a node ${clients} client connections`;
+    findings.push(warning('open files', message, 'ulimit -n 65536, or LimitNOFILE=65536 in the unit of systemd'));
+  }
+  return findings;
 }
 
 /** @param load loads a compiled addon by name; throws when it cannot be. */

@@ -54,7 +54,7 @@ export interface DataLinksOptions {
   readonly scheduler?: Scheduler;
   readonly timings?: LinkTimings;
   /** How nodes know one another; they do not if left out. */
-  readonly security?: Security;
+  readonly security?: Pick<Security, 'dialer' | 'guardNodes'>;
 }
 
 /** A peer that is gone without a word is given up after four pulses. */

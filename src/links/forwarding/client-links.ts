@@ -72,6 +72,7 @@ export class ClientLinks {
       service.checkFounded(clusterId);
       const said = authorization === '' ? undefined : authorization;
       const visitor = await visitorWith(service.access, { authorization: said, identity, from });
+      visitor.checkConnection(address !== '');
       // A node that has just started would refuse every channel.
       if (type === 'pubsub' && address === '') await service.access.untilKnown();
       if (!connection.isOpen) return;

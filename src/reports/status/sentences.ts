@@ -127,3 +127,14 @@ export function versionSentence({ clusterVersion, heldBackBy }: ClusterReport): 
   const [who, runs] = [heldBackBy.join(', '), heldBackBy.length === 1 ? 'runs' : 'run'];
   return `cluster version ${clusterVersion}: goes on to the next when ${who} ${runs} a release that knows it`;
 }
+
+/** "memory limit: 512 MiB at n1, n2; none at n3". Empty if no node has one. */
+export function memoryLimitSentence({ nodes }: ClusterReport): string {
+  const running = nodes.filter(({ up }) => up);
+  if (running.every(({ capBytes }) => capBytes === 0)) return '';
+  const limits = [...new Set(running.map(({ capBytes }) => capBytes))].map((limit) => {
+    const names = running.filter(({ capBytes }) => capBytes === limit).map(({ nodeId }) => nodeId);
+    return `${limit === 0 ? 'none' : presentBytes(limit)} at ${names.join(', ')}`;
+  });
+  return `memory limit: ${limits.join('; ')}`;
+}

@@ -1,0 +1,158 @@
+/** Nodes under a limit of open files, and under the memory limit of a cgroup. */
+import { spawnSync } from 'node:child_process';
+import { randomBytes } from 'node:crypto';
+import { writeFileSync } from 'node:fs';
+import { connect, type Socket } from 'node:net';
+import { join } from 'node:path';
+import { describe, expect, test } from 'vitest';
+import { parseAddress } from '../../src/base/address.js';
+import { planConnections } from '../../src/security/connection-limits.js';
+import type { Child, ChildOptions } from '../support/child.js';
+import { DCACHE, type ClusterShape } from '../support/process-cluster.js';
+import { RedisSocket } from '../support/redis-socket.js';
+import { untilRedundant } from './ecc-scene.js';
+import { readAll, Scene } from './harness.js';
+
+const ECC: ClusterShape = { mode: 'ecc', nodes: 3, code: { k: 2, m: 1 } };
+const RAFT: ClusterShape = { mode: 'raft', nodes: 3 };
+const MIB = 1024 ** 2;
+const MAY_MOUNT = spawnSync('unshare', ['--mount', 'mount', '-t', 'tmpfs', 'none', '/sys/fs/cgroup']).status === 0;
+
+/** Starts its nodes by way of a shell script, which ends with `exec "$@"`. */
+class LimitedScene extends Scene {
+  script: string | undefined;
+
+  override spawn(name: string, args: readonly string[], options: Partial<ChildOptions> = {}): Child {
+    if (this.script === undefined || args[0] !== 'node') return super.spawn(name, args, options);
+    const file = join(this.folder, `start-${name}.sh`);
+    writeFileSync(file, this.script);
+    return super.spawn(name, [process.execPath, DCACHE, ...args], { ...options, program: 'sh' }, file);
+  }
+}
+
+async function withScene(shape: ClusterShape, play: (scene: LimitedScene) => Promise<void>): Promise<void> {
+  const scene = new LimitedScene(shape);
+  try {
+    await play(scene);
+  } finally {
+    await scene.close();
+  }
+}
+
+async function ask(address: string, ...command: string[]): Promise<string> {
+  const socket = await RedisSocket.open(address);
+  try {
+    return await socket.ask(...command);
+  } finally {
+    socket.close();
+  }
+}
+
+/** Opens connections that send nothing, and stay open even after the node has closed its side. */
+async function leak(address: string, count: number): Promise<Socket[]> {
+  const { host, port = 0 } = parseAddress(address) ?? {};
+  const sockets: Socket[] = [];
+  while (sockets.length < count) {
+    const socket = connect({ host, port, allowHalfOpen: true }).on('error', () => socket.destroy());
+    sockets.push(socket);
+    await new Promise((resolve) => socket.once('connect', resolve).once('close', resolve));
+  }
+  return sockets;
+}
+
+test.skipIf(process.platform !== 'linux').each([
+  { shape: ECC, flags: { persist: 'always' } },
+  { shape: RAFT, flags: { 'snapshot-bytes': '1000000' } },
+])('$shape.mode mode: leaked connections leave descriptors for the disk and for peers', ({ shape, flags }) =>
+  withScene(shape, async (scene) => {
+    scene.script = 'ulimit -n 512; exec "$@"';
+    await scene.startAll(flags);
+    const full = shape.mode === 'raft' ? await scene.leader() : 'n1';
+    const [other = ''] = scene.founders.filter((id) => id !== full);
+    const { redis, client, http } = scene.planOf(full);
+    expect(await ask(redis, 'INFO', 'clients')).toContain(`maxclients:${planConnections(512).clients}\r`);
+    const leaked = [...(await leak(redis, 520)), ...(await leak(client, 200)), ...(await leak(http, 200))];
+
+    const isRefused = async (): Promise<boolean> =>
+      (await ask(redis, 'PING')).startsWith('-ERR max number of clients reached');
+    await scene.until('Redis clients are refused', isRefused);
+    await expect(scene.client(full).count({ timeoutMs: 2_000 })).rejects.toThrow('max number of clients reached');
+
+    // The other node forwards these over connections that it has yet to make, and they fill several journal files or snapshots.
+    const value = randomBytes(150_000).toString('hex');
+    for (let i = 0; i < 100; i++) {
+      await scene.until(
+        'a write succeeds',
+        async () => (await ask(scene.planOf(other).redis, 'SET', `key ${i}`, value)) === '+OK\r\n',
+      );
+    }
+    expect((await scene.status(full))?.up).toBe(3);
+    expect(scene.node(full).output).not.toContain('EMFILE');
+
+    for (const socket of leaked) socket.destroy();
+    await scene.until('Redis clients are served again', async () => !(await isRefused()));
+  }),
+);
+
+/** Shows the node a cgroup limit, in a mount namespace of its own. Nothing enforces it. */
+function underCgroup(mib: number): string {
+  const files =
+    'mkdir /sys/fs/cgroup/memory; cd /sys/fs/cgroup; echo $0 > memory.max; echo $0 > memory/memory.limit_in_bytes; cd -';
+  return `exec unshare --mount sh -ec 'mount -t tmpfs none /sys/fs/cgroup; ${files}; exec "$@"' ${mib * MIB} "$@"`;
+}
+
+describe.skipIf(!MAY_MOUNT)('under a cgroup limit (takes root to try)', () => {
+  const KEYS = Array.from({ length: 240 }, (_, i) => `key ${i}`);
+  const valueOf = (key: string): string => key.padEnd(300_000, '.');
+
+  test('nodes derive their memory limit, show it, and refuse writes at it', () =>
+    withScene(ECC, async (scene) => {
+      scene.script = underCgroup(260);
+      await scene.startAll();
+      await scene.node('n1').says('the memory limit is 44.0 MiB, derived from the cgroup limit of 260');
+      expect(await ask(scene.planOf('n1').redis, 'INFO', 'memory')).toContain(`maxmemory:${44 * MIB}\r`);
+      expect((await scene.cli(['cluster', 'status'])).stdout).toContain('memory limit: 44.0 MiB at n1, n2, n3');
+      const client = scene.client();
+      const fill = async (): Promise<void> => {
+        for (const key of KEYS) await client.set(key, valueOf(key));
+      };
+      await expect(fill()).rejects.toMatchObject({ code: 'STORE_FULL' });
+    }));
+
+  test('a cluster that was founded without a limit, and so with many groups, takes writes under a small one', () =>
+    withScene(ECC, async (scene) => {
+      await scene.startAll({ 'max-memory': 'off' });
+      await untilRedundant(scene);
+      await scene.cli(['cluster', 'stop']);
+      await Promise.all(scene.founders.map((id) => scene.node(id).ended));
+      scene.script = underCgroup(80);
+      await Promise.all(scene.founders.map((id) => scene.start(id, { 'max-memory': 'auto' })));
+      await untilRedundant(scene);
+      await scene.client().mset(KEYS.map((key) => [key, key]));
+      expect(await readAll(scene, scene.client(), KEYS)).toEqual(KEYS);
+    }));
+
+  test.each([ECC, RAFT])('$mode mode: data above the derived limit survive a restart and a refill', (shape) =>
+    withScene(shape, async (scene) => {
+      const untilWhole = (): Promise<unknown> => (shape.mode === 'ecc' ? untilRedundant(scene) : scene.untilServing());
+      await scene.startAll({ 'max-memory': 'off' });
+      const client = scene.client();
+      for (const key of KEYS) await client.set(key, valueOf(key));
+      await untilWhole();
+      await scene.cli(['cluster', 'stop']);
+      await Promise.all(scene.founders.map((id) => scene.node(id).ended));
+
+      scene.script = underCgroup(260);
+      await Promise.all(scene.founders.map((id) => scene.start(id, { 'max-memory': 'auto' })));
+      await untilWhole();
+      await scene.node('n2').kill();
+      await scene.start('n2', { 'max-memory': 'auto' });
+      await untilWhole();
+      const values = await readAll(scene, scene.client(), KEYS);
+      expect(KEYS.filter((key, i) => values[i] !== valueOf(key))).toEqual([]);
+      expect(await scene.client().delete('key 0')).toBe(true);
+      if (shape.mode === 'ecc')
+        expect(scene.node('n2').output).toContain('the existing data exceed the derived memory limit');
+    }),
+  );
+});
