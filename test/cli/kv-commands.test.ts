@@ -129,6 +129,22 @@ test('what was dumped is loaded again, bytes and all', async () => {
   expect(out.trim().split('\n').sort()).toEqual(['load:bytes\tbase64:AP+A', 'load:text\tbase64:dHdvCmxpbmVz']);
 });
 
+test('a restored key expires when the original would have, and an expired one stays away', async () => {
+  const HOUR_MS = 3_600_000;
+  await dcache(['kv', 'set', 'aged:long', 'v', '--ttl', '3h']);
+  await dcache(['kv', 'set', 'aged:short', 'v', '--ttl', '1h']);
+  const file = join(cluster.folder, 'aged.jsonl');
+  const { out } = await dcache(['kv', 'dump', 'aged:']);
+  const twoHoursOld = out.replace(/(?<="endsAtMs":)\d+/g, (ms) => String(Number(ms) - 2 * HOUR_MS));
+  writeFileSync(file, twoHoursOld.replaceAll('aged:', 'restored:'));
+  const loaded = await dcache(['kv', 'load', file]);
+  expect(loaded.out).toMatch(/^1 key set/);
+  expect(loaded.err).toContain('1 key has expired since the dump');
+  const restored = JSON.parse((await dcache(['kv', 'dump', 'restored:'])).out) as { key: string; ttlMs: number };
+  expect(restored.key).toBe('restored:long');
+  expect(restored.ttlMs).toBeLessThan(1.5 * HOUR_MS);
+});
+
 test('a key that holds its value is taken apart', async () => {
   expect(await dcache(['kv', 'set', 'fruit=cherry pie'])).toMatchObject({
     exitCode: 2,

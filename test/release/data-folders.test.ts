@@ -19,6 +19,8 @@ interface Entry {
   readonly value?: string;
   readonly valueBase64?: string;
   readonly ttlMs?: number;
+  /** From release 0.4.0 on. */
+  readonly endsAtMs?: number;
 }
 
 interface Dump {
@@ -43,8 +45,8 @@ async function dump(scene: ReleaseScene): Promise<Dump> {
 /** The same entries; lifetimes have gone on. */
 function expectSame(now: Dump, then: Dump): void {
   expect(now.entries.size).toBe(then.entries.size);
-  for (const [key, { ttlMs, ...entry }] of then.entries) {
-    const { ttlMs: left, ...same } = now.entries.get(key) ?? {};
+  for (const [key, { ttlMs, endsAtMs: _then, ...entry }] of then.entries) {
+    const { ttlMs: left, endsAtMs: _now, ...same } = now.entries.get(key) ?? {};
     expect(same).toEqual(entry);
     if (ttlMs === undefined) expect(left).toBeUndefined();
     else {
@@ -196,6 +198,12 @@ describe.each(RELEASES.filter((release) => isAtLeast(release, '0.3.0')))('of $re
       await scene.untilReady(...scene.founders);
       expectSame(await dump(scene), then);
       expect(await send(scene, reads)).toEqual(collections);
+
+      // A rollback by way of a dump needs the earlier release to read what this build writes.
+      const { stdout: input } = await scene.cli(['kv', 'dump', 'key 1']);
+      expect(input).toContain('endsAtMs');
+      scene.commandsOf = 'old release';
+      expect(await scene.cli(['kv', 'load', '-'], { input })).toMatchObject({ exitCode: 0 });
     });
   });
 });

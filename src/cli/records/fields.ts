@@ -16,6 +16,7 @@ export type FieldName =
   | 'ttlMs'
   | 'ttlSeconds'
   | 'ttl'
+  | 'endsAtMs'
   | 'version'
   | 'db';
 
@@ -35,6 +36,7 @@ const NAMES: ReadonlyMap<string, FieldName> = new Map([
   ['ttlsec', 'ttlSeconds'],
   ['ttlsecs', 'ttlSeconds'],
   ['ttl', 'ttl'],
+  ['endsatms', 'endsAtMs'],
   ['version', 'version'],
   ['db', 'db'],
 ]);

@@ -69,7 +69,7 @@ function cellsOf({ fields }: Row, { columns, names }: Header): Cells {
     if (cells[`${name}Base64`] === '') delete cells[`${name}Base64`];
     else if (cells[name] === '') delete cells[name];
   }
-  for (const name of ['ttl', 'ttlMs', 'ttlSeconds'] as const) if (isNull(cells[name])) delete cells[name];
+  for (const name of ['ttl', 'ttlMs', 'ttlSeconds', 'endsAtMs'] as const) if (isNull(cells[name])) delete cells[name];
   return cells;
 }
 

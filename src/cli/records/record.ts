@@ -15,6 +15,8 @@ export interface KvRecord {
   /** Empty if it is a hash. */
   readonly value: Buffer;
   readonly ttlMs: number | undefined;
+  /** When the key expires, in ms since 1970. It takes precedence over `ttlMs`, which counts from the load. */
+  readonly endsAtMs?: number;
   /** Of a collection. */
   readonly fields?: readonly Field[];
   /** Which kind; left out: a hash. */
@@ -30,12 +32,15 @@ export interface RecordBatch {
 
 export type Fields = Partial<Record<FieldName, unknown>>;
 
-/** One line for `kv load`: text where the bytes are UTF-8, else base64. Some programs take U+2028 and U+2029 for line ends. */
-export function writeJsonLine({ key, value, fields, of, ttlMs }: ItemOrHash): string {
+/**
+ * One line for `kv load`: text where the bytes are UTF-8, else base64. Some programs take U+2028 and U+2029 for line ends.
+ * Earlier releases read `ttlMs` and skip `endsAtMs`; they would refuse a field whose name contains "expir".
+ */
+export function writeJsonLine({ key, value, fields, of, ttlMs }: ItemOrHash, nowMs: number): string {
   const shown = fields === undefined ? presentValue(value) : presentCollection(fields, of);
   const database = databaseOf(key);
   const name = { ...presentKey(nameOf(key)), ...(database === 0 ? undefined : { db: database }) };
-  const record = { ...name, ...shown, ...(ttlMs === null ? undefined : { ttlMs }) };
+  const record = { ...name, ...shown, ...(ttlMs === null ? undefined : { ttlMs, endsAtMs: nowMs + ttlMs }) };
   const line = JSON.stringify(record).replace(/[\u2028\u2029]/g, (end) => `\\u${end.charCodeAt(0).toString(16)}`);
   return `${line}\n`;
 }
@@ -99,7 +104,14 @@ export function recordOf(fields: Fields): KvRecord {
   if (key.length > LIMITS.maxKeyBytes)
     throw new RecordProblem(`the key has ${key.length} bytes; a key has at most ${LIMITS.maxKeyBytes}`);
   checkValueBytes(value.length);
-  return { key: Buffer.from(keyIn(databaseIn(fields), key)), value, ttlMs: lifetimeOf(fields) };
+  const record = { key: Buffer.from(keyIn(databaseIn(fields), key)), value, ttlMs: lifetimeOf(fields) };
+  return isNoEnd(fields.endsAtMs) ? record : { ...record, endsAtMs: expiryTimeOf(fields.endsAtMs) };
+}
+
+function expiryTimeOf(value: unknown): number {
+  const ms = numberOf(value);
+  if (Number.isSafeInteger(ms) && ms >= 1) return ms;
+  throw new RecordProblem(`endsAtMs is ${JSON.stringify(value)}; it must be milliseconds since 1970, or -1 for no end`);
 }
 
 /** 0 if none is said. */

@@ -6,9 +6,10 @@ import { forEachKey } from '../../client/multi-key.js';
 import type { Progress } from '../progress.js';
 import type { KvRecord, RecordBatch } from './record.js';
 import { exitBySignal, handleInterrupt } from '../../system/stop-signals.js';
+import { LIMITS } from '../../base/limits.js';
 
 /**
- * @param ttlMs for records without a time of their own. @returns how many keys were set.
+ * @param ttlMs for records without a time of their own. @returns how many keys were set, and how many had already expired.
  * Rejects with what has gone wrong and how many were set before; Ctrl-C tells it, too.
  */
 export async function setRecords(
@@ -16,8 +17,9 @@ export async function setRecords(
   batches: AsyncIterable<RecordBatch>,
   ttlMs: number | undefined,
   progress: Progress,
-): Promise<number> {
+): Promise<{ readonly loaded: number; readonly expired: number }> {
   let done = 0;
+  let expired = 0;
   const onInterrupt = (): void => {
     progress.stop();
     process.stderr.write(`\nstopped: ${keysWere(done)} set\n`);
@@ -26,14 +28,16 @@ export async function setRecords(
   const stopHandling = handleInterrupt(onInterrupt);
   try {
     for await (const { records, position } of batches) {
-      await forEachKey(lastOfEachKey(records), async ({ key, value, fields, of, ttlMs: own }) => {
+      await forEachKey(lastOfEachKey(records), async ({ key, value, fields, of, ttlMs: relative, endsAtMs }) => {
+        const own = endsAtMs === undefined ? relative : Math.min(endsAtMs - Date.now(), LIMITS.maxTtlMs);
+        if (own !== undefined && own < 1) return void expired++;
         if (fields === undefined) await client.set(key, value, { ttlMs: own ?? ttlMs });
         else await setHash(client, key, fields, { ttlMs: own ?? ttlMs, of });
         done++;
       });
       progress.update(position, `${done} keys`);
     }
-    return done;
+    return { loaded: done, expired };
   } catch (error) {
     const failure = asDcacheError(error);
     // In brackets, since many messages end with a command to be copied.

@@ -26,10 +26,10 @@ test('what dump writes load reads', async () => {
     { key: Buffer.from([0, 255]), value: Buffer.from([128]), version: 2, ttlMs: 7 },
     { key: Buffer.from('ends\u2028'), value: Buffer.from('of\u2029lines\u0085'), version: 3, ttlMs: null },
   ];
-  const text = items.map(writeJsonLine).join('');
+  const text = items.map((item) => writeJsonLine(item, 1_000)).join('');
   expect(text).not.toMatch(/[\u2028\u2029]/);
   expect(await recordsOf('jsonl', text)).toEqual(
-    items.map(({ key, value, ttlMs }) => ({ key, value, ttlMs: ttlMs ?? undefined })),
+    items.map(({ key, value, ttlMs }) => (ttlMs === null ? { key, value } : { key, value, ttlMs, endsAtMs: 1_007 })),
   );
 });
 
@@ -42,7 +42,7 @@ test('sets and lists are lists, and sorted sets are objects with scores', async 
     '{"key":"bytes","listBase64":["/w==","YQ=="]}',
   ];
   const { records } = await read(lines.join('\n'));
-  const written = records.map((record) => writeJsonLine({ ...record, version: 1, ttlMs: null }).trimEnd());
+  const written = records.map((record) => writeJsonLine({ ...record, version: 1, ttlMs: null }, 0).trimEnd());
   expect(written).toEqual(lines);
   await expect(read('{"key": "s", "set": "a"}')).rejects.toThrow(/set is no list/);
   await expect(read('{"key": "s", "set": []}')).rejects.toThrow(/set has no elements/);
@@ -56,7 +56,7 @@ test('a hash is an object, with base64 where anything in it is no text', async (
     { ...base, key: Buffer.from('text'), fields: [field('a', '1'), field('__proto__', ''), field('', 'x')] },
     { ...base, key: Buffer.from('bytes'), fields: [field('a', '1'), field('b', '\xff')] },
   ];
-  const text = items.map(writeJsonLine).join('');
+  const text = items.map((item) => writeJsonLine(item, 1_000)).join('');
   expect(text).toBe(
     '{"key":"text","hash":{"a":"1","__proto__":"","":"x"}}\n{"key":"bytes","hashBase64":{"YQ==":"MQ==","Yg==":"/w=="}}\n',
   );

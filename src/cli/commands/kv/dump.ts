@@ -70,7 +70,7 @@ async function dump(
   let count = 0;
   let lines = '';
   for await (const item of items) {
-    lines += writeJsonLine(item);
+    lines += writeJsonLine(item, Date.now());
     count++;
     if (lines.length < WRITE_CHARACTERS) continue;
     await write(lines);

@@ -56,7 +56,9 @@ Of a Redis or Valkey, or of another dcache at its Redis port, all keys but those
       const startedAtMs = performance.now();
       const progress = await startProgress(total, !this.jsonEnabled());
       const known = knownDatabases(batches, flags);
-      const loaded = await withClient(flags, (client) => setRecords(client, known, ttlMs, progress));
+      const { loaded, expired } = await withClient(flags, (client) => setRecords(client, known, ttlMs, progress));
+      if (expired > 0)
+        notes.push(`${expired} ${expired === 1 ? 'key has' : 'keys have'} expired since the dump: left out`);
       const seconds = (performance.now() - startedAtMs) / 1000;
       this.log(`${loaded} ${loaded === 1 ? 'key' : 'keys'} set in ${seconds.toFixed(1)} s`);
       for (const note of notes) this.logToStderr(note);
