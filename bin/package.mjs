@@ -25,6 +25,7 @@ import { ROOT } from './tooling/files.mjs';
 import { ToolError, runCaptured, runMain, say } from './tooling/run.mjs';
 
 const ARCHS = ['x64', 'arm64'];
+const OLDEST_MAINTAINED_NODE = 22;
 /** By which Node finds out that something was put into it. */
 const FUSE = 'NODE_SEA_FUSE_fce680ab2cc467b6e072b8b5df1996b2';
 /** What lies beside the executable, and where it is from. */
@@ -80,6 +81,11 @@ await runMain(async (args) => {
     await run('tar', '-C', join(ROOT, 'package'), '-czf', `${folder}.tar.gz`, name);
     const megabytes = (path) => `${Math.round(statSync(path).size / 1e6)} MB`;
     for (const note of notes) say(note);
+    if (Number(process.versions.node.split('.')[0]) < OLDEST_MAINTAINED_NODE) {
+      say(
+        `Warning: the executable contains Node ${process.versions.node}, which gets no more security fixes. For production, run this with Node ${OLDEST_MAINTAINED_NODE} or later.`,
+      );
+    }
     say(
       `package/${name}/dcache (${megabytes(executable)}), and all of it as package/${name}.tar.gz (${megabytes(`${folder}.tar.gz`)}).`,
     );

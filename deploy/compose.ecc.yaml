@@ -10,6 +10,8 @@ x-node: &node
     context: ..
     dockerfile: deploy/Dockerfile
   restart: unless-stopped
+  # Set this in production: each node derives its own memory limit from it (docs/memory.md).
+  # mem_limit: 2g
   # SIGTERM hands over what the node leads. While another node refills, it waits: killed before that, it takes values along.
   stop_grace_period: 1h
 

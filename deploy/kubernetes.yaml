@@ -61,6 +61,7 @@ spec:
       labels: { app: dcache }
     spec:
       # SIGTERM hands over what the node leads. While another node refills, it waits: killed before that, it takes values along.
+      # The hour is an upper bound: the cluster autoscaler waits 600 s by default, and a graceful node shutdown may allow only 15 s.
       terminationGracePeriodSeconds: 3600
       securityContext: { runAsNonRoot: true, runAsUser: 1000, runAsGroup: 1000, fsGroup: 1000 }
       topologySpreadConstraints:

@@ -68,7 +68,18 @@ function writeProgram(target) {
     fs.writeFileSync(file, all.subarray(at, at + bytes));
     at += bytes;
   }
-  fs.writeFileSync(join(target, LIST), list);
+  // Executable only for the sake of checkExecutable.
+  fs.writeFileSync(join(target, LIST), list, { mode: 0o700 });
+}
+
+/** Native addons cannot be loaded from a file system that is mounted noexec, where no file counts as executable. */
+function checkExecutable(folder) {
+  try {
+    fs.accessSync(join(folder, LIST), fs.constants.X_OK);
+  } catch (cause) {
+    const advice = 'under systemd, name the folder in ExecPaths=';
+    throw new Error(`its file system is mounted noexec, so native addons cannot be loaded (${advice})`, { cause });
+  }
 }
 
 function programFolder() {
@@ -79,13 +90,14 @@ function programFolder() {
       fs.mkdirSync(parent, { recursive: true, mode: 0o700 });
       if (!isOwn(parent)) throw new Error('it belongs to somebody else, or others may write to it');
       if (!isWhole(folder)) unpack(folder);
+      checkExecutable(folder);
       return folder;
     } catch (error) {
       failures.push(`${folder}: ${error.message}`);
     }
   }
   process.stderr.write(
-    `dcache has to unpack itself once, and finds no place for that. Name a folder that it may write to by DCACHE_UNPACK_DIR.\n  ${failures.join('\n  ')}\n`,
+    `dcache has to unpack itself once, and finds no place for that. Name a folder that it may write to and execute from by DCACHE_UNPACK_DIR.\n  ${failures.join('\n  ')}\n`,
   );
   process.exit(5);
 }

@@ -80,8 +80,9 @@ export const METRICS = {
   raftProposals: {
     type: 'counter',
     name: 'dcache_raft_proposals_total',
-    help: 'Proposals to the Raft log, by accepted or refused.',
+    help: 'Batches of writes, and compression dictionaries, that this node has proposed to the Raft log, by accepted or refused.',
     labels: ['result'],
+    values: ['accepted', 'refused'],
   },
   dataLinkMessages: {
     type: 'counter',
@@ -100,12 +101,14 @@ export const METRICS = {
     name: 'dcache_data_link_faults_total',
     help: 'Data links that this node gave up, by reason: a wrong checksum, silence, a backlog, and others.',
     labels: ['reason'],
+    values: ['garbage', 'checksum', 'oversize', 'malformed', 'silent', 'backlog'],
   },
   dataLinkRefusals: {
     type: 'counter',
     name: 'dcache_data_link_refusals_total',
     help: 'Data links refused to or by another node, by reason: another cluster, node, code or version, or not yet founded.',
     labels: ['reason'],
+    values: ['not-founded', 'version', 'cluster', 'node', 'code', 'other'],
   },
   forwardedRequests: {
     type: 'counter',
@@ -124,6 +127,7 @@ export const METRICS = {
     name: 'dcache_rebuilds_total',
     help: 'Segments rebuilt from parity to answer requests or to refill a node, by how it went: done or wrong (a shard is damaged).',
     labels: ['result'],
+    values: ['done', 'wrong'],
   },
   lostSegments: {
     type: 'counter',
@@ -136,6 +140,7 @@ export const METRICS = {
     name: 'dcache_transfer_bytes_total',
     help: 'Bytes of sealed segments that learners were given: sent as bytes, or kept there from before and not sent.',
     labels: ['as'],
+    values: ['bytes', 'kept'],
   },
   transferLeft: {
     type: 'gauge',

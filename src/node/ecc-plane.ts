@@ -106,6 +106,15 @@ export class EccPlane implements NodePlane {
     });
   }
 
+  get isLoading(): boolean {
+    return this.persistence.isReading;
+  }
+
+  get logsWrites(): boolean {
+    const { persist } = this.persistence.report;
+    return persist === 'always' || persist === 'everysec';
+  }
+
   async open(service: RpcServer): Promise<void> {
     const { config, metrics, security } = this.parts;
     const logger = this.parts.logger.child('data-port');

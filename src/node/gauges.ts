@@ -2,6 +2,9 @@
 import type { DataPlane, EccReport } from '../actors/data/data-plane.js';
 import { LOSS_NOTICES } from '../cluster/cluster-map.js';
 import type { Metrics } from '../base/metrics.js';
+import { errorFields, type Logger } from '../base/log.js';
+import type { ControlActor } from '../actors/control/control-actor.js';
+import type { ActorRef } from '../actors/runtime/actor.js';
 
 export function registerGauges(
   metrics: Metrics,
@@ -19,6 +22,32 @@ export function registerGauges(
   metrics.gauge('raftHasLeader', {}, () => ((plane.currentView?.leader ?? 0) === 0 ? 0 : 1));
   if (plane.ecc !== undefined) registerEccGauges(metrics, () => plane.ecc);
   metrics.gauge('mailboxMessages', { actor: 'control' }, () => control()?.pendingMessages() ?? 0);
+}
+
+/** The commit index of Raft, which only the control thread knows. A scrape shows the last answer if that thread is busy. */
+export class CommitGauge {
+  private readonly control: () => ActorRef<ControlActor> | undefined;
+  private readonly logger: Logger;
+  private commitIndex = 0;
+  private refreshing: Promise<void> | undefined;
+
+  constructor(metrics: Metrics, plane: DataPlane, control: CommitGauge['control'], logger: Logger) {
+    this.control = control;
+    this.logger = logger;
+    metrics.gauge('raftCommit', {}, () => Math.max(this.commitIndex, plane.appliedIndex));
+  }
+
+  /** Never rejects. */
+  refresh(): Promise<void> {
+    this.refreshing ??= this.ask()
+      .catch((error: unknown) => this.logger.debug(errorFields(error), 'the commit index could not be read'))
+      .finally(() => (this.refreshing = undefined));
+    return this.refreshing;
+  }
+
+  private async ask(): Promise<void> {
+    this.commitIndex = (await this.control()?.status())?.hardState.commit ?? 0;
+  }
 }
 
 function registerEccGauges(metrics: Metrics, report: () => EccReport | undefined): void {

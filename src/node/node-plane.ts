@@ -17,6 +17,10 @@ import type { Persistence } from './persistence.js';
 export interface NodePlane {
   /** Requests and events go straight to it. */
   readonly store: DataPlane;
+  /** Whether the node is reading its data from disk at its start. */
+  readonly isLoading: boolean;
+  /** Whether every write is appended to a file: the Raft log, or the journal. */
+  readonly logsWrites: boolean;
   /** In ecc mode; raft mode has all on disk at any time. */
   readonly persistence?: Persistence;
   /**

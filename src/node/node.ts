@@ -48,7 +48,7 @@ import { UNDONE } from '../reports/status/sentences.js';
 import type { NodeConfig } from './config.js';
 import type { ControlThreadOptions } from './control-thread.js';
 import { EccPlane } from './ecc-plane.js';
-import { registerGauges } from './gauges.js';
+import { CommitGauge, registerGauges } from './gauges.js';
 import type { NodePlane, NodePlaneParts } from './node-plane.js';
 import { Overviews } from './overviews.js';
 import { KnownStarts } from './known-starts.js';
@@ -65,6 +65,8 @@ import { ConnectionLimit } from '../security/connection-limits.js';
 const DRAIN_MS = 5_000;
 /** How long a leader that stops waits for another one. */
 const HAND_OVER_MS = 1_500;
+/** How long a scrape of the metrics waits for the control thread. */
+const SCRAPE_WAIT_MS = 250;
 /** What a client that speaks plain text to a port for TLS is told. */
 const REDIS: PortProtocol = {
   protocols: [],
@@ -97,6 +99,11 @@ export class Node {
   private readonly logger: Logger;
   private readonly listener: NodeListener;
   private readonly metrics = new MetricsRecorder();
+  private readonly proposals = {
+    accepted: this.metrics.counter('raftProposals', { result: 'accepted' }),
+    refused: this.metrics.counter('raftProposals', { result: 'refused' }),
+  };
+  private readonly commitGauge: CommitGauge;
   private readonly plane: NodePlane;
   /** Of the plane. */
   private readonly store: DataPlane;
@@ -170,6 +177,7 @@ export class Node {
     const { service } = this;
     this.activity = new ActivityWatch(config.nodeId, service.activity, this.metrics, store, () => this.connected);
     const control = (): ActorRef<ControlActor> | undefined => this.control?.ref;
+    this.commitGauge = new CommitGauge(this.metrics, store, control, logger);
     const redisAddress = (): string => this.redisAddress;
     this.starts = new KnownStarts(config.dataFolder, logger.child('known-starts'));
     this.admin = new NodeAdmin({
@@ -210,7 +218,7 @@ export class Node {
       this.pubSub,
     );
     if (config.redisListen !== undefined) {
-      const node = describeNode(config, store, service, config.redisListen, this.scripts, this.pubSub);
+      const node = describeNode(config, this.plane, service, config.redisListen, this.scripts, this.pubSub);
       this.redisServer = new RedisServer(
         node,
         logger.child('redis-port'),
@@ -221,7 +229,7 @@ export class Node {
       const owners = new SlotOwnersOfNode(config.nodeId, config.redisClusterAddress, store);
       const node = describeNode(
         config,
-        store,
+        this.plane,
         service,
         config.redisClusterListen,
         this.scripts,
@@ -375,6 +383,8 @@ export class Node {
       if (event.type === 'view') this.onView(event.view);
       else if (event.type === 'obstacle') this.listener.onObstacle(event.message);
       else if (event.type === 'users') this.onUsers(event.users);
+      else if (event.type === 'proposed') this.proposals.accepted.add();
+      else if (event.type === 'not-proposed') this.proposals.refused.add();
       else if (event.type === 'connection-refused') {
         this.metrics.counter('refusedConnections', { reason: event.reason }).add();
       }
@@ -514,7 +524,7 @@ export class Node {
       access: this.service.access,
       health: () => healthOf(this.notServing),
       readiness: () => healthOf(this.store.notReady),
-      metrics: () => expose(this.metrics),
+      metrics: () => withTimeout(this.commitGauge.refresh(), SCRAPE_WAIT_MS).then(() => expose(this.metrics)),
       overview: (sinceMs, visitor) => this.overviews.read(sinceMs, visitor),
       keys: new KeyLookup(this.service),
       hostNames: [this.config.advertiseHost],

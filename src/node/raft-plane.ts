@@ -85,6 +85,14 @@ export class RaftPlane implements NodePlane, DataPlane {
     });
   }
 
+  get isLoading(): boolean {
+    return this.dataSide.isLoading;
+  }
+
+  get logsWrites(): boolean {
+    return true;
+  }
+
   ask(request: KvRequest, timeoutMs: number, forwarded: boolean, caller: Caller): void {
     this.router.ask(request, timeoutMs, forwarded, caller);
   }

@@ -1,6 +1,5 @@
 /** A node as its Redis clients are shown it, and where they find it. */
 import { randomBytes } from 'node:crypto';
-import type { DataPlane } from '../actors/data/data-plane.js';
 import type { PubSub } from '../links/pubsub/pubsub.js';
 import type { RedisNode } from '../redis/redis-client.js';
 import type { NodeScripts } from '../redis/scripts/node-scripts.js';
@@ -12,18 +11,26 @@ import type { NodeConfig } from './config.js';
 import { VERSION } from './version.js';
 import { DerivedMemoryRules } from './memory-limit.js';
 import { LIMITS } from '../base/limits.js';
+import type { NodePlane } from './node-plane.js';
 
 /** @param owners at the port for cluster clients */
 export function describeNode(
   config: NodeConfig,
-  plane: DataPlane,
+  nodePlane: NodePlane,
   service: RpcServer,
   listen: string,
   scripts: NodeScripts,
   pubSub: PubSub,
   owners?: () => SlotOwners,
 ): RedisNode {
+  const plane = nodePlane.store;
   return {
+    get isLoading() {
+      return nodePlane.isLoading;
+    },
+    get logsWrites() {
+      return nodePlane.logsWrites;
+    },
     get owners() {
       return owners?.();
     },

@@ -40,6 +40,10 @@ export function findCommand(
       return new CommandError(failureText(error));
     }
   }
+  if (fits && client.node.isLoading && !runsWhileLoading(command)) {
+    client.stats.onRejected(name);
+    return client.node.hangsUp ? undefined : new CommandError('LOADING Redis is loading the dataset in memory');
+  }
   // Programs that send nothing but transactions do not all look for the owner anew: theirs are passed on.
   const mayMove = fits && client.transaction === undefined;
   const elsewhere = mayMove && owners && redirection(owners, command, args.slice(1));
@@ -51,6 +55,11 @@ export function findCommand(
   if (fits) return command;
   client.stats.onRejected(name);
   return new CommandError(`ERR wrong number of arguments for '${name}' command`);
+}
+
+/** As in Redis, PING reports the loading, which is how scripts wait for it. EXEC has to end its transaction in any case. */
+function runsWhileLoading({ name, flags }: Command): boolean {
+  return name === 'exec' || (name !== 'ping' && flags.includes('loading'));
 }
 
 const BY_CLUSTER = new Set('eval evalsha eval_ro evalsha_ro select exec flushall flushdb move copy'.split(' '));

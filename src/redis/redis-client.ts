@@ -38,6 +38,10 @@ export interface RedisNode {
   /** Whether that comes from the cgroup, and not from `--max-memory`. */
   readonly isMaxMemoryDerived: boolean;
   readonly maxClients: number;
+  /** Whether it is reading its data from disk at its start. */
+  readonly isLoading: boolean;
+  /** Whether every write is appended to a file, as with Redis's AOF. */
+  readonly logsWrites: boolean;
   /** Now: what the store holds. */
   readonly usedMemoryBytes: number;
   readonly clusterId: string;

@@ -237,7 +237,9 @@ const SECTIONS: Readonly<Record<string, (client: RedisClient) => Section | Promi
   }),
   memory: ({ node }) => memory(node),
   persistence: ({ node }) => ({
-    ...{ loading: 0, rdb_bgsave_in_progress: 0, aof_enabled: 0 },
+    loading: Number(node.isLoading),
+    rdb_bgsave_in_progress: 0,
+    aof_enabled: Number(node.logsWrites),
     loss_generation: node.service.topology.current.lossGenerations.reduce((sum, each) => sum + each, 0),
   }),
   stats: ({ stats, node }) => ({

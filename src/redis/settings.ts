@@ -25,7 +25,7 @@ export function settingsOf(node: RedisNode): Readonly<Record<string, string>> {
     [KEY_EVENTS]: node.pubSub.notifications.setting,
     timeout: '0',
     save: '',
-    appendonly: 'no',
+    appendonly: node.logsWrites ? 'yes' : 'no',
     'replica-read-only': 'yes',
     'slave-read-only': 'yes',
     maxmemory: maxMemory(node),
@@ -52,7 +52,7 @@ export async function changeSetting({ node, visitor }: RedisClient, args: readon
   const others = changes.filter(([name]) => !isTuning(name));
   const isOfKeyEvents = changes.length === 1 && word(args, 0) === KEY_EVENTS;
   // Programs make sure of what they need, like `maxmemory-policy noeviction`: what is so already is granted.
-  if (!isOfKeyEvents && others.some(([name, text]) => now[name] !== text)) {
+  if (!isOfKeyEvents && others.some(([name, text]) => now[name] !== text && !waivesDurability(name, text))) {
     throw new CommandError('ERR CONFIG SET failed - settings are those that the node was started with');
   }
   visitor.may('admin');
@@ -61,6 +61,11 @@ export async function changeSetting({ node, visitor }: RedisClient, args: readon
     : node.tunings.change(changes.filter(([name]) => isTuning(name)));
   if (refusal === undefined) return OK;
   throw new CommandError(`ERR CONFIG SET failed (possibly related to argument '${refusal.name}') - ${refusal.problem}`);
+}
+
+/** A client that needs no AOF is served just as well with one, and earlier releases granted this in every mode. */
+function waivesDurability(name: string, text: string): boolean {
+  return name === 'appendonly' && text === 'no';
 }
 
 /** For the whole cluster. */

@@ -149,6 +149,10 @@ describe('whoever starts and stops nodes', () => {
     expect(read('deploy/kubernetes.yaml')).toMatch(/^ *terminationGracePeriodSeconds: 3600$/m);
   });
 
+  it('lets a dynamic user load native addons from the folder that the executable unpacks into', () => {
+    expect(/^ExecPaths=(\S+)$/m.exec(unit)?.[1]).toBe(/DCACHE_UNPACK_DIR=(\S+)/.exec(unit)?.[1]);
+  });
+
   it('goes on starting one that fails, and may be asked to restart it', () => {
     expect(unit).toMatch(/^StartLimitIntervalSec=0$/m);
     expect(unit).toMatch(/^Restart=always$/m);
@@ -187,7 +191,7 @@ describe('the image', () => {
       };
     };
     const tried = jobs.test.strategy.matrix.node;
-    expect(tried).toEqual(['20', '22', '24']);
+    expect(tried).toEqual(['20', '22', '24', '26']);
     expect(read('README.md')).toContain(`(${tried.join(', ').replace(/, (\d+)$/, ' and $1')} are tested)`);
     expect(jobs.image.steps.some(({ run = '' }) => run.includes('docker build -f deploy/Dockerfile'))).toBe(true);
   });

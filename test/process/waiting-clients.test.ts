@@ -33,7 +33,7 @@ async function push(scene: Scene, socket: RedisSocket, key: string, name: string
   return scene.until(`${name} is pushed`, async () => {
     const element = `${name}.${attempts++}`;
     const reply = await socket.ask('RPUSH', key, element);
-    if (!reply.startsWith(':')) expect(reply).toMatch(/^-(TRYAGAIN|CLUSTERDOWN|ERR outcome unknown)/);
+    if (!reply.startsWith(':')) expect(reply).toMatch(/^-(TRYAGAIN|CLUSTERDOWN|LOADING|ERR outcome unknown)/);
     return reply.startsWith(':') && element;
   });
 }

@@ -1,5 +1,5 @@
 /** The single executable, from an empty folder, without Node and without anything else on the PATH. */
-import { execFileSync } from 'node:child_process';
+import { execFileSync, spawnSync, type SpawnSyncReturns } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -83,3 +83,19 @@ test.skipIf(process.platform !== 'linux')(
     expect(await cluster.ended).toEqual({ exitCode: 0, signal: null });
   },
 );
+
+const MAY_MOUNT = spawnSync('unshare', ['--mount', 'true']).status === 0;
+
+test.skipIf(!MAY_MOUNT)('a noexec mount is named as the cause, or passed over (takes root to try)', () => {
+  const mount = join(folder, 'noexec');
+  mkdirSync(mount);
+  const onNoexec = (variable: string): SpawnSyncReturns<string> => {
+    const script = `mount -t tmpfs -o noexec,mode=700 none "$0" && ${variable}="$0" exec "$1" --version`;
+    const env = { PATH: process.env.PATH, HOME: join(folder, 'home') };
+    return spawnSync('unshare', ['--mount', 'sh', '-c', script, mount, program], { env, encoding: 'utf8' });
+  };
+  const named = onNoexec('DCACHE_UNPACK_DIR');
+  expect(named.status).toBe(5);
+  expect(named.stderr).toContain('mounted noexec');
+  expect(onNoexec('XDG_CACHE_HOME').status).toBe(0);
+});

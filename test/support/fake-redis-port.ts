@@ -28,6 +28,8 @@ function describeNode(service: RpcServer, scripts: NodeScripts, owners: SlotOwne
     maxMemoryBytes: Infinity,
     isMaxMemoryDerived: false,
     maxClients: 50_000,
+    isLoading: false,
+    logsWrites: false,
     usedMemoryBytes: 0,
     copies: 1,
   };
@@ -39,7 +41,7 @@ export class FakeRedisPort {
   readonly watch = new KeyWatch();
   readonly scripts = new NodeScripts(NULL_LOGGER, this.watch);
   /** Its settings may be changed. */
-  readonly node: Omit<RedisNode, 'hangsUp'> & { hangsUp: boolean };
+  readonly node: Omit<RedisNode, 'hangsUp' | 'isLoading'> & { hangsUp: boolean; isLoading: boolean };
   readonly cache: FakeCache;
   private readonly clients: RedisSocket[] = [];
   private port = 0;

@@ -3,7 +3,7 @@ import { DcacheError } from '../../src/base/errors.js';
 
 /** @param text of the reply, without the dash in front */
 export function errorOfReply(text: string): DcacheError {
-  if (/^(TRYAGAIN|CLUSTERDOWN|OOM) /.test(text)) return new DcacheError('OVERLOADED', text);
+  if (/^(TRYAGAIN|CLUSTERDOWN|LOADING|OOM) /.test(text)) return new DcacheError('OVERLOADED', text);
   if (text.startsWith('ERR outcome unknown')) return new DcacheError('OUTCOME_UNKNOWN', text);
   return new DcacheError('INVALID_ARGUMENT', text);
 }

@@ -42,6 +42,11 @@ export class DataSide {
     if (!this.restoring && !this.parts.router.isWithinEntry) this.work();
   }
 
+  /** Whether the node is reading its first snapshot, and has no state yet. */
+  get isLoading(): boolean {
+    return this.restoring && this.parts.stateMachine.appliedIndex === 0;
+  }
+
   stop(): void {
     this.stopped = true;
   }

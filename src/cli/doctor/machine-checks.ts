@@ -19,15 +19,17 @@ const require = createRequire(import.meta.url);
 /** Less room than this on the disk of the log is worth a word. */
 const LITTLE_ROOM_BYTES = 1024 ** 3;
 const FEW_CLIENTS = 1_000;
-/** 22.1 was the first to keep compiled code between runs, which halves the time that a command takes to start. */
+/** Earlier releases get no more security fixes. */
 const RECOMMENDED_NODE = 22;
 
-/** An older Node than dcache needs does not get here: bin/dcache says so itself. @param isBuiltIn as in the single executable, where nobody can choose another */
+/** An older Node than dcache needs does not get here: bin/dcache says so itself. @param isBuiltIn as in the single executable */
 export function checkNode(version: string = process.versions.node, isBuiltIn = isSea()): Finding {
-  if (isBuiltIn) return ok('Node', `${version}, built in`);
-  if (Number(version.split('.')[0]) >= RECOMMENDED_NODE) return ok('Node', version);
-  const message = `${version} works; commands start faster on ${RECOMMENDED_NODE} and later`;
-  return warning('Node', message, `nvm install ${RECOMMENDED_NODE}, or https://nodejs.org`);
+  const name = isBuiltIn ? `${version}, built in` : version;
+  if (Number(version.split('.')[0]) >= RECOMMENDED_NODE) return ok('Node', name);
+  const fix = isBuiltIn
+    ? `use an executable that was packaged with Node ${RECOMMENDED_NODE} or later`
+    : `nvm install ${RECOMMENDED_NODE}, or https://nodejs.org`;
+  return warning('Node', `${name} works, but gets no more security fixes`, fix);
 }
 
 /** What a node that is started here derives from the limits of the machine. Limits that do not matter are not mentioned. */
@@ -95,7 +97,7 @@ const REMOTE: Readonly<Record<number, string>> = {
  */
 export async function checkDataFolder(
   folder: string,
-  look: (path: string) => Promise<Pick<StatsFs, 'type' | 'bavail' | 'bsize'>> = statfs,
+  look: (path: string) => Promise<Pick<StatsFs, 'type' | 'bavail' | 'bsize'> & { readonly frsize?: number }> = statfs,
 ): Promise<Finding> {
   const check = 'data folder';
   const path = resolve(folder);
@@ -103,14 +105,15 @@ export async function checkDataFolder(
     const existing = await nearestExisting(path);
     if (!(await stat(existing)).isDirectory()) throw new Error(`${existing} is a file`);
     await access(existing, constants.R_OK | constants.W_OK | constants.X_OK);
-    const { type, bavail, bsize } = await look(existing);
+    // Free blocks count in fragments, whose size only newer releases of Node report.
+    const { type, bavail, bsize, frsize = bsize } = await look(existing);
     const remote = REMOTE[type >>> 0];
     if (remote !== undefined) {
       const message = `${path} is on ${remote}: the log needs a disk of this machine, or a volume that only it has mounted`;
       return problem(check, message, 'choose another with --data-dir');
     }
-    const room = `${path}, ${presentBytes(bavail * bsize)} free`;
-    if (bavail * bsize >= LITTLE_ROOM_BYTES) return ok(check, room);
+    const room = `${path}, ${presentBytes(bavail * frsize)} free`;
+    if (bavail * frsize >= LITTLE_ROOM_BYTES) return ok(check, room);
     return warning(check, `little room: ${room}`, `df -h ${existing}, and make room or choose another with --data-dir`);
   } catch (error) {
     const reason = reasonOf(error);

@@ -59,6 +59,9 @@ export class CodecPool implements RebuildPool {
   constructor(options: CodecPoolOptions) {
     assert(options.threads >= 1, 'the codec pool has a thread');
     this.options = options;
+    // The histograms are exported from the start, so that a dashboard can tell "no rebuilds" from "no data".
+    options.metrics.histogram('codecWait', { type: 'rebuild' });
+    for (const place of ['inline', 'pool']) options.metrics.histogram('codecRun', { type: 'rebuild', place });
   }
 
   /**

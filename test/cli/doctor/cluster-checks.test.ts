@@ -148,7 +148,8 @@ describe('this machine', () => {
   test('with an old Node that still works is advised a newer one', () => {
     expect(checkNode('20.19.0')).toMatchObject({ state: 'warning' });
     expect(checkNode('22.4.1')).toMatchObject({ state: 'ok', fix: undefined });
-    expect(checkNode('20.19.0', true)).toMatchObject({ state: 'ok', fix: undefined });
+    expect(checkNode('20.19.0', true).fix).toContain('packaged with Node 22');
+    expect(checkNode('22.4.1', true)).toMatchObject({ state: 'ok', fix: undefined });
   });
 
   test('without its addons is told how to build them', () => {

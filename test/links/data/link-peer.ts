@@ -96,9 +96,8 @@ export class LinkPeer implements DataLinkHandler {
 
   /** By label `reason`. */
   counted(name: 'dataLinkFaults' | 'dataLinkRefusals'): Record<string, number> {
-    return Object.fromEntries(
-      this.metrics.countersOf(name).map(({ labels, value }) => [labels['reason'] ?? '', value.total]),
-    );
+    const occurred = this.metrics.countersOf(name).filter(({ value }) => value.total > 0);
+    return Object.fromEntries(occurred.map(({ labels, value }) => [labels['reason'] ?? '', value.total]));
   }
 
   get warnings(): string[] {

@@ -1,0 +1,36 @@
+/** What real nodes report to monitoring. */
+import { expect, test } from 'vitest';
+import { METRIC_NAMES, METRICS, type MetricName } from '../../src/base/metrics.js';
+import type { ClusterShape, NodeFlags } from '../support/process-cluster.js';
+import { RedisSocket } from '../support/redis-socket.js';
+import { playScene } from './harness.js';
+
+/** These appear only on a node that has certificates, as documented. */
+const CONDITIONAL: readonly MetricName[] = ['certificateDaysLeft'];
+
+/** The metrics and `INFO persistence` of the Raft leader of a cluster that has served a write and a read. */
+async function observe(shape: ClusterShape, flags: NodeFlags): Promise<string> {
+  let text = '';
+  await playScene(async (scene) => {
+    await scene.startAll(flags);
+    const { http, redis } = scene.planOf(await scene.leader());
+    const socket = await RedisSocket.open(redis);
+    await scene.until('a write succeeds', async () => (await socket.ask('SET', 'key', 'value')) === '+OK\r\n');
+    await socket.ask('GET', 'key');
+    text = `${await (await fetch(`http://${http}/metrics`)).text()}\n${await socket.ask('INFO', 'persistence')}`;
+    socket.close();
+  }, shape);
+  return text;
+}
+
+test('every documented metric is emitted, and INFO reports whether writes are logged', async () => {
+  const raft = await observe({ mode: 'raft', nodes: 1 }, {});
+  const ecc = await observe({ mode: 'ecc', nodes: 3, code: { k: 2, m: 1 } }, { persist: 'always' });
+  const missing = METRIC_NAMES.filter((name) => !`${raft}${ecc}`.includes(`# TYPE ${METRICS[name].name} `));
+  expect(missing.filter((name) => !CONDITIONAL.includes(name))).toEqual([]);
+  expect(raft).toMatch(/^dcache_raft_proposals_total\{result="accepted"\} [1-9]/m);
+  for (const text of [raft, ecc]) {
+    expect(text).toMatch(/^dcache_raft_commit_index [1-9]/m);
+    expect(text).toMatch(/^loading:0\r\n(.*\r\n)*aof_enabled:1/m);
+  }
+});
