@@ -6,9 +6,9 @@ import { LongestFirst } from './support/longest-first.js';
 const LONG = [
   'test/process/!(ecc-serving|failover).test.ts',
   'test/{kv-conformance,nemesis}/{ecc,raft,redis,redis-long}.test.ts',
-  'test/redis-clients/{bad-input,cluster-clients,databases,failover,load,lua-of-redis,transactions}.test.ts',
+  'test/redis-clients/{bad-input,cluster-clients,consumers,databases,failover,load,lua-of-redis,transactions}.test.ts',
   'test/redis-clients/differential/differential.test.ts',
-  'test/redis/collections/large-collections.test.ts',
+  'test/redis/collections/{backlog,large-collections}.test.ts',
   'test/request-path/request-path.test.ts',
   'test/simulator/{many-seeds,minimize/minimize}.test.ts',
   'test/docs/code-blocks.test.ts',

@@ -311,6 +311,11 @@ export class RpcServer {
     return this.clusterVersion >= DATABASES_CLUSTER_VERSION;
   }
 
+  /** Whether all nodes know the forms of that cluster version. */
+  hasVersion(version: number): boolean {
+    return this.clusterVersion >= version;
+  }
+
   /** Resolves when `hasDatabases` holds, or will not hold soon. */
   untilDatabases(): Promise<void> {
     return new Promise((resolve) => this.onceVersion(DATABASES_CLUSTER_VERSION, () => resolve()));

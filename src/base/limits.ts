@@ -17,6 +17,12 @@ export const LIMITS = {
   maxTransactionRequests: 10_000,
   /** Records that one change of a hash writes. It is one entry of a log. */
   maxHashChangeBytes: 8 * MIB,
+  /** Elements that one atomic pop or stream read hands out from a key, and bytes that those of one script or transaction hand out together. */
+  maxDeliveredElements: 200_000,
+  maxDeliveredBytes: 48 * MIB,
+  /** Entries that one XREADGROUP or XAUTOCLAIM returns from a stream, and the bytes of entries after which it or XCLAIM stops. */
+  maxGroupReadEntries: 10_000,
+  maxGroupReadBytes: 32 * MIB,
   /** Text of a script of the Redis protocol: nobody else is served while it is compiled. */
   maxScriptBytes: 64 * KIB,
   /** Of a script: nor while it runs. */
@@ -184,6 +190,8 @@ export const LIMITS = {
 } as const;
 
 assert(LIMITS.maxClientMessageBytes >= LIMITS.maxValueBytes + LIMITS.maxKeyBytes + KIB, 'a value fits its message');
+assert(LIMITS.maxGroupReadBytes < LIMITS.maxDeliveredBytes, 'a full read of a consumer group can be delivered');
+assert(LIMITS.maxDeliveredBytes < LIMITS.maxValueBytes, 'what is delivered fits a message');
 assert(LIMITS.valuePieceBytes <= LIMITS.largeValueBytes, 'a large value is more than one piece');
 assert(
   LIMITS.valuePieceBytes + LIMITS.maxKeyBytes + KIB <= LIMITS.maxAppendBytes,

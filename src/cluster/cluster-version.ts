@@ -35,9 +35,11 @@ export const CLUSTER_VERSIONS = [
   {
     version: 7,
     release: '0.4.0',
-    switchesOn: ['shutdown images that stay valid after a handover', 'the offset between log time and wall clock'].join(
-      '; ',
-    ),
+    switchesOn: [
+      'shutdown images that stay valid after a handover',
+      'the offset between log time and wall clock',
+      'indexed consumer groups, delivery limits and a memory reserve for consumers',
+    ].join('; '),
   },
 ] as const satisfies readonly ClusterVersion[];
 
@@ -73,6 +75,8 @@ export const TURNS_CLUSTER_VERSION = 6;
 export const CLOCK_OFFSET_CLUSTER_VERSION = 7;
 /** From here on the image of a node that has handed over stays valid until its group is written to. */
 export const DEPARTURE_CLUSTER_VERSION = 7;
+/** From here on consumer groups are indexed, programs may have a delivery limit, and logged transactions may use the memory reserve. */
+export const CONSUMERS_CLUSTER_VERSION = 7;
 export const NEWEST_CLUSTER_VERSION: number = Math.max(...CLUSTER_VERSIONS.map(({ version }) => version));
 
 export function releaseOf(clusterVersion: number): string {

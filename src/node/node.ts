@@ -146,6 +146,7 @@ export class Node {
     });
     const watch = new KeyWatch();
     this.scripts = new NodeScripts(logger.child('scripts'), watch);
+    this.scripts.engine.clusterVersion = () => this.view?.clusterVersion ?? 0;
     const parts: NodePlaneParts = {
       config,
       logger,

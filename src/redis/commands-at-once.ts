@@ -4,7 +4,7 @@ import { DcacheError } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
 import type { Ask } from '../service/ask.js';
 import type { Script } from '../store/requests.js';
-import { askProgram } from './programs-in-turn.js';
+import { askWithRetries, NO_RETRIES, type Retries } from './program-retries.js';
 import type { RedisClient } from './redis-client.js';
 import { type CommandList, type CommandReplies, decodeReplies, encodeCommands } from './scripts/program.js';
 
@@ -16,25 +16,34 @@ interface Commands extends Omit<CommandList, 'protocol'> {
  * @param ask when their turn has come
  * @param keys all that the commands name and that are watched: one at least, and together
  */
-export function carryOutAtOnce(
+export async function carryOutAtOnce(
   { protocol }: Pick<RedisClient, 'protocol'>,
   ask: Ask,
   keys: readonly Uint8Array[],
   { watched, yields, commands, readsOnly }: Commands,
+  retries?: Retries,
 ): Promise<CommandReplies> {
-  return askCommands(ask, keys, { program: encodeCommands({ watched, yields, commands, protocol }), readsOnly });
+  const program = encodeCommands({ watched, yields, commands, protocol });
+  return (await askCommands(ask, keys, { program, readsOnly }, retries)).replies;
 }
 
-/** The same of commands that are encoded already. */
-export async function askCommands(ask: Ask, keys: readonly Uint8Array[], script: Script): Promise<CommandReplies> {
+/** The same of commands that are encoded already. Also returns the delivery limit that cut one of them short, or Infinity. */
+export async function askCommands(
+  ask: Ask,
+  keys: readonly Uint8Array[],
+  script: Script,
+  retries: Retries = NO_RETRIES,
+): Promise<{ readonly replies: CommandReplies; readonly limit: number }> {
   const most = LIMITS.maxTransactionRequests;
   const named = keys.length <= most ? keys : [...new Map(keys.map((key) => [toLatin1(key), key])).values()];
-  if (named.length > most) return 'tooLarge';
+  if (named.length > most) return { replies: 'tooLarge', limit: Infinity };
   try {
-    return decodeReplies(await askProgram(ask, named, script));
+    const { told, limit } = await askWithRetries(ask, named, script, retries);
+    return { replies: decodeReplies(told), limit };
   } catch (error) {
     // All that they write is together in one entry of a log.
-    if (error instanceof DcacheError && error.code === 'VALUE_TOO_LARGE') return 'tooLarge';
+    if (error instanceof DcacheError && error.code === 'VALUE_TOO_LARGE')
+      return { replies: 'tooLarge', limit: Infinity };
     throw error;
   }
 }

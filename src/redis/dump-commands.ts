@@ -4,6 +4,7 @@ import type { Collection } from '../store/collection.js';
 import { ALWAYS, FOREVER, type KeyRequest, type Lifetime, type PinnedValue, type SeenKey } from '../store/requests.js';
 import { asDcacheError } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
+import { CONSUMERS_CLUSTER_VERSION } from '../cluster/cluster-version.js';
 import { putCollection } from './collections/put-collection.js';
 import { arg, CommandError, endOf, integer, syntaxError, word, type Command } from './command.js';
 import {
@@ -73,9 +74,9 @@ function pinnedDump(value: PinnedValue): Reply {
   return { type: 'large', whole: () => finished(inPieces()), inPieces };
 }
 
-function* valueIn(payload: Buffer): Generator<undefined, DumpedValue, undefined> {
+function* valueIn(payload: Buffer, indexesGroups = false): Generator<undefined, DumpedValue, undefined> {
   try {
-    return yield* decodeInPieces(payload);
+    return yield* decodeInPieces(payload, LIMITS.maxValueBytes, indexesGroups);
   } catch (error) {
     throw error instanceof DumpError ? new CommandError(error.message, { cause: error }) : error;
   }
@@ -87,7 +88,8 @@ const restore = (args: readonly Buffer[]): Plan => restoring(targetOf(args), fin
 function restoreInPieces(client: RedisClient, args: readonly Buffer[]): Promise<Reply> {
   const target = targetOf(args);
   return client.requests.change(arg(args, 0), async (askNow) => {
-    const dumped = await new Pace().through(valueIn(arg(args, 2)));
+    const indexesGroups = client.node.service.hasVersion(CONSUMERS_CLUSTER_VERSION);
+    const dumped = await new Pace().through(valueIn(arg(args, 2), indexesGroups));
     if (dumped.of === undefined) return carryOut({ execute: askNow }, restoring(target, dumped));
     const { key, lifetime } = target;
     return (await putCollection(askNow, key, { ...dumped, lifetime }, unchangedFor(target))) === undefined

@@ -153,6 +153,7 @@ export function decodeDump(dump: Buffer, mostBytes?: number): DumpedValue {
 export function* decodeInPieces(
   dump: Buffer,
   mostBytes: number = LIMITS.maxValueBytes,
+  indexesGroups = false,
 ): Generator<undefined, DumpedValue, undefined> {
   const end = dump.length - FOOTER_BYTES;
   if (end < 2) throw badChecksum();
@@ -200,7 +201,7 @@ export function* decodeInPieces(
     case STREAM_TYPES.first:
     case STREAM_TYPES.withCounts:
     case STREAM_TYPES.withActivity:
-      return { of: 'stream', fields: yield* readStream(body, dump[0]) };
+      return { of: 'stream', fields: yield* readStream(body, dump[0], indexesGroups) };
     default:
       throw new DumpError('ERR only strings, hashes, sets, sorted sets, lists and streams can be restored');
   }

@@ -12,6 +12,7 @@ import type { Field } from '../store/hashes/fields.js';
 import type { Steps } from './collections/collection-draft.js';
 import { fieldsMadeBy, readerOf } from './collections/in-hand.js';
 import { type Entry, Stream } from './collections/stream.js';
+import type { Consumer } from './collections/stream-consumers.js';
 import type { Group } from './collections/stream-group.js';
 import { idBytes, idIn, idOf, MAX_HALF, MAX_ID, msOf } from './collections/stream-id.js';
 import { entriesUpTo } from './collections/stream-read.js';
@@ -63,7 +64,10 @@ function nodeOf(entries: readonly Entry[]): readonly Uint8Array[] {
 }
 
 function* bytesOfGroup(group: Group): Steps<Uint8Array> {
-  const pending = yield* group.pendingFrom(0n);
+  const pending = yield* group.findPending();
+  const consumers = yield* group.consumers.all();
+  const ownIds = new Map(consumers.map((consumer): [Consumer, Uint8Array[]] => [consumer, []]));
+  for (const { id, consumer } of pending) ownIds.get(consumer)?.push(idBytes(id));
   return Buffer.concat([
     ...nameOf(group.lastId),
     longOf(BigInt(group.entriesRead ?? MAX_HALF)),
@@ -73,9 +77,9 @@ function* bytesOfGroup(group: Group): Steps<Uint8Array> {
       timeOf(deliveredMs),
       longOf(BigInt(deliveries)),
     ]),
-    lengthBytes(group.consumers.length),
-    ...group.consumers.flatMap((consumer) => {
-      const own = pending.filter((each) => each.consumer === consumer).map(({ id }) => idBytes(id));
+    lengthBytes(consumers.length),
+    ...consumers.flatMap((consumer) => {
+      const own = ownIds.get(consumer) ?? [];
       return [...stringOf(consumer.name), timeOf(consumer.seenMs), lengthBytes(own.length), ...own];
     }),
   ]);
@@ -97,10 +101,10 @@ function timeOf(ms: number): Uint8Array {
   return bytes;
 }
 
-/** Its fields as the store has them. @throws DumpError */
-export function readStream(body: DumpReader, type: number): Paced<readonly Field[]> {
+/** Its fields as the store has them. @param indexesGroups as in `CourseContext`. @throws DumpError */
+export function readStream(body: DumpReader, type: number, indexesGroups: boolean): Paced<readonly Field[]> {
   return fieldsMadeBy(function* () {
-    const stream = yield* Stream.open(EMPTY_BYTES);
+    const stream = yield* Stream.open(EMPTY_BYTES, { indexesGroups });
     for (let nodes = body.length(); nodes > 0; nodes--) {
       for (const entry of entriesIn(body.string(), inList(body.string(), itemsOfListpack))) {
         if (entry.id <= stream.lastId) throw badFormat();
@@ -162,7 +166,7 @@ function* readGroup(body: DumpReader, type: number, stream: Stream, group: Group
     pending.set(idIn(body.take(ID_BYTES)), { deliveredMs: readTime(body), deliveries: whole(body.longLength()) });
   }
   for (let consumers = body.length(); consumers > 0; consumers--) {
-    const consumer = group.consumer(body.string(), readTime(body));
+    const consumer = yield* group.consumers.findOrCreate(body.string(), readTime(body));
     consumer.activeMs = type === STREAM_TYPES.withActivity ? readTime(body) : consumer.seenMs;
     for (let left = body.length(); left > 0; left--) {
       const id = idIn(body.take(ID_BYTES));

@@ -4,6 +4,7 @@
  */
 import { DcacheError } from '../base/errors.js';
 import type { KeyReply, KeyRequest, SeenKey } from '../store/requests.js';
+import type { DeliveryQuota } from './delivery-quota.js';
 import type { Paced } from './pacing.js';
 import type { Reply } from './replies.js';
 
@@ -59,6 +60,13 @@ export function askEach<Type extends KeyRequest['type']>(
  * Undefined is no request, but a pause (pacing.ts).
  */
 export type Course = Generator<KeyRequest | undefined, Reply, KeyAnswer>;
+
+/** What a course needs to know of the program that it is a part of. */
+export interface CourseContext {
+  readonly quota: Pick<DeliveryQuota, 'grant'>;
+  /** Whether the cluster version allows the stored form of streams that has indexed groups and a content stamp. */
+  readonly indexesGroups: boolean;
+}
 
 /** One request of a course. */
 export function* asked<Type extends KeyRequest['type']>(

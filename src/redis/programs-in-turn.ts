@@ -3,14 +3,13 @@
  * those that wait behind each other go as one batch (scripts/program-batch.ts), run on one draft, and are one entry.
  */
 import { assert } from '../base/assert.js';
-import { bytesEqual } from '../base/bytes.js';
 import { DcacheError, type ErrorCode } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
 import type { Ask } from '../service/ask.js';
-import type { KeyRequest, Script } from '../store/requests.js';
-import { asLongProgram } from '../store/scripts.js';
+import type { Script } from '../store/requests.js';
+import { askProgram } from './program-retries.js';
 import type { RedisClient } from './redis-client.js';
-import { textOf, TOO_MUCH_AT_ONCE } from './scripts/program.js';
+import { textOf } from './scripts/program.js';
 import { decodeAllTold, encodeBatch } from './scripts/program-batch.js';
 
 export interface ProgramInTurn<Result> extends Script {
@@ -67,23 +66,6 @@ export function runInTurn<Result>({ requests, node }: RedisClient, program: Prog
     batch.add(waiting);
     requests.gather(key, batch, (ask) => batch.run(ask)).catch((error: unknown) => batch.fail(error));
   });
-}
-
-/** Runs one where its keys are, and returns what it tells. @param ask when its turn has come */
-export async function askProgram(ask: Ask, keys: readonly Uint8Array[], script: Script): Promise<Uint8Array> {
-  const [key] = keys;
-  assert(key !== undefined, 'a program goes where its keys are');
-  const requests = keys.map((each): KeyRequest => ({ type: 'get', key: each, hash: { type: 'any' } }));
-  const answer = await ask({ type: 'transaction', key, unchanged: [], requests, script });
-  if (answer.type === 'transaction' && answer.told !== undefined) return answer.told;
-  throw new DcacheError('INTERNAL', 'a script was answered without what it has told');
-}
-
-/** The same of a script in Lua, which runs in turns where it is too much for one. From cluster version 5 on. */
-export async function askScript(ask: Ask, keys: readonly Uint8Array[], script: Script): Promise<Uint8Array> {
-  const told = await askProgram(ask, keys, script);
-  if (!bytesEqual(told, TOO_MUCH_AT_ONCE)) return told;
-  return askProgram(ask, keys, { ...script, program: asLongProgram(script.program) });
 }
 
 class Batch {

@@ -193,6 +193,7 @@ export function replyBytes(reply: Reply | undefined): number {
     return reply.entries.reduce((sum, pair) => sum + replyBytes(pair), 0);
   if (reply.type === 'double') return DOUBLE_BYTES;
   if (reply.type === 'written') return reply.bytes.length;
+  if (reply.type === 'set') return replyBytes(reply.items);
   if (reply.type === 'several') return replyBytes(reply.replies);
   if (reply.type === 'bulks' || reply.type === 'parts') {
     return reply.parts.reduce((sum: number, part) => sum + (part instanceof Uint8Array ? part.length : part.bytes), 0);

@@ -9,7 +9,8 @@ import { mayUseChannel } from '../links/pubsub/rights.js';
 import { arg, CommandError, crossSlot, int64, NO_KEYS, word, type Command, type CommandFlag } from './command.js';
 import { forEachKey } from './many-keys.js';
 import { failureReply } from './outcomes.js';
-import { askProgram, askScript, runInTurn } from './programs-in-turn.js';
+import { askWithRetries, possibleRetries } from './program-retries.js';
+import { runInTurn } from './programs-in-turn.js';
 import type { RedisClient } from './redis-client.js';
 import { CHANNEL_NOT_ALLOWED } from './pubsub-commands.js';
 import { errorReply, OK, type Reply } from './replies.js';
@@ -131,7 +132,7 @@ async function execute(call: Call, text: Buffer, ask?: Ask): Promise<Uint8Array>
   if (!service.areTogether(keys)) throw crossSlot(owners);
   const named = keys.length === 0 ? [key] : keys;
   const byItself = async (askNow: Ask, whole: Script): Promise<Uint8Array> => {
-    const told = await (service.hasDatabases ? askScript : askProgram)(askNow, named, whole);
+    const { told } = await askWithRetries(askNow, named, whole, possibleRetries(service));
     return withLists(call, text, told, askNow);
   };
   if (ask !== undefined) return byItself(ask, scriptWith(text));

@@ -15,6 +15,7 @@ import { forEachKey } from './many-keys.js';
 import { failureReply } from './outcomes.js';
 import { ITEMS_A_PIECE, mapPaced, Pace } from './pacing.js';
 import { tellReplies, type Plan } from './plan.js';
+import { NO_RETRIES, possibleRetries, type Retries } from './program-retries.js';
 import type { QueuedCommand, RedisClient, RedisNode, Transaction } from './redis-client.js';
 import { errorReply, OK, releaseRedisReply, type Reply } from './replies.js';
 
@@ -128,7 +129,8 @@ async function whereKeysAre(
   const commands = steps.filter(isAsked).map(({ queued: { command, args } }) => [Buffer.from(command.name), ...args]);
   const readsOnly = !steps.some(({ queued }) => writes(queued));
   const list = { watched, commands, readsOnly };
-  const answer = await client.requests.alone((ask) => carryOutAtOnce(client, ask, keys, list));
+  const retries = retriesFor(client, steps, watched.length > 0);
+  const answer = await client.requests.alone((ask) => carryOutAtOnce(client, ask, keys, list, retries));
   if (answer === 'changed') return NOTHING_DONE;
   if (answer === 'tooLarge') {
     if (watched.length === 0) return undefined;
@@ -145,6 +147,14 @@ async function whereKeysAre(
     else told.push(step.reply ?? (await client.run(step.queued)));
   }
   return told;
+}
+
+/** Only the transactions of consumers are retried. Without WATCH, one whose pops are too large runs command by command instead of popping less. */
+function retriesFor({ node }: RedisClient, steps: readonly Step[], isWatched: boolean): Retries {
+  const kinds = new Set(steps.flatMap(({ queued }) => (writes(queued) ? (queued.command.delivers ?? []) : [])));
+  // Nodes that know no delivery limits cannot run a transaction in time slices either.
+  if (kinds.size === 0 || !possibleRetries(node.service).mayLimit) return NO_RETRIES;
+  return { maySlice: true, mayLimit: isWatched || !kinds.has('wholeCount') };
 }
 
 function onlyKeys(): CommandError {

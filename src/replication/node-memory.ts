@@ -190,6 +190,14 @@ export class NodeMemory {
     return this.rules.maxBytes - this.reserveBytes - this.slackBytes;
   }
 
+  /**
+   * By how much consumers may make one partition grow after other writes are refused. All partitions together take half of the slack, so
+   * that acknowledgements, pops and cleaning keep the other half.
+   */
+  get consumerReserveBytes(): number {
+    return this.slackBytes / (2 * Math.max(1, partitionsHeld(this.shape)));
+  }
+
   get pressure(): Pressure {
     if (this.isLimited === false || !this.isShort) return 'none';
     return this.canGain ? 'relieving' : 'full';

@@ -73,6 +73,11 @@ export class PrimaryMemory implements SharedMemory {
     return PRESSURES[worst] ?? 'none';
   }
 
+  /** As this node's, which stands for that of all members. */
+  get consumerReserveBytes(): number {
+    return this.parts.memory.consumerReserveBytes;
+  }
+
   /** Whether values may grow by a change that costs so much. */
   hasRoomFor(bytes: number): boolean {
     return bytes <= this.allowanceBytes && this.pressure === 'none';

@@ -145,6 +145,8 @@ export type WriteRequest =
       readonly atIndex?: number;
       /** With `atIndex`: keys that go if it is carried out, behind `requests` (last-deletes.ts). */
       readonly lastDeletes?: Uint8Array;
+      /** The writes of a consumer, which may exceed the memory limit by a bounded reserve. Set where a script has run; never by clients. */
+      readonly mayUseReserve?: true;
       /** What the script has done whose writes these are. Where it is decided only: not in logs, nor between nodes. */
       readonly events?: readonly KeyEvent[];
     }

@@ -33,6 +33,8 @@ export interface ScriptAnswer {
   readonly events?: readonly KeyEvent[];
   /** The script has passed its bounds, and nothing of it may remain: what has run since `begin` has to run again without it. */
   readonly isStopped: boolean;
+  /** Its writes are those of a consumer, and may use the memory reserve. From cluster version 7 on. */
+  readonly mayUseReserve?: true;
 }
 
 /** A script has come to a key that it has built and that is not at hand yet. Nothing of it has happened; it runs again when the key is. */

@@ -236,8 +236,9 @@ export class SegmentStore {
   }
 
   /** Sees to it that what is stored may grow by `bytes`, by several writes that follow. @throws DcacheError STORE_FULL */
-  admitGrowth(bytes: number): void {
-    this.room.admitGrowth(bytes, this.clock);
+  admitGrowth(bytes: number, mayUseReserve = false): void {
+    if (mayUseReserve) this.room.admitConsumerGrowth(bytes, this.clock);
+    else this.room.admitGrowth(bytes, this.clock);
   }
 
   /**

@@ -4,7 +4,7 @@
  */
 import { LIMITS } from '../base/limits.js';
 import { keyCommandOf } from './commands/key-commands.js';
-import { valueSteps, withoutLastDeletes } from './commands/transaction.js';
+import { growthBytes, valueSteps, withoutLastDeletes } from './commands/transaction.js';
 import { HEAD_VALUE_BYTES } from './fragments.js';
 import { RECORD_HEAD, RECORD_VALUE, recordBytes } from './record.js';
 import { segmentCharge } from './segment.js';
@@ -32,6 +32,8 @@ export interface WriteCost {
   readonly bytes: number;
   /** Whether it makes what is live larger. */
   readonly grows: boolean;
+  /** Of a transaction: by how much, at most. */
+  readonly growthBytes?: number;
 }
 
 const FREE: WriteCost = { bytes: 0, grows: false };
@@ -113,12 +115,14 @@ function costOfTransaction(store: SegmentStore, requests: readonly KeyRequest[],
     grows ||= written > (before ?? -1);
   }
   const keyBytes = requests.reduce((most, { key }) => Math.max(most, key.length), 0);
-  const hashes = placedBuckets(store, keyBytes, costOfRuns(store, requests));
+  const runs = costOfRuns(store, requests);
+  const hashes = placedBuckets(store, keyBytes, runs);
   bytes += hashes.bytes;
   grows ||= hashes.grows;
   if (bytes === 0) return FREE;
   const openings = Math.ceil(recordsBytes / largestBytes) * opening(store, Math.min(recordsBytes, largestBytes));
-  return { bytes: bytes + recordsBytes + openings, grows };
+  const others = requests.filter(({ type }) => type !== 'change-hash');
+  return { bytes: bytes + recordsBytes + openings, grows, growthBytes: runs.growth + growthBytes(others, bytesOf) };
 }
 
 /** Bytes in the log, `mostLogged` at a time, and segments that have to be opened. */

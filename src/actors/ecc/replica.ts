@@ -50,6 +50,8 @@ export interface PartitionMemory {
   readonly allowanceBytes: number;
   /** Of the member that is worst off. */
   readonly pressure: Pressure;
+  /** By how much consumers may make the partition grow while other writes are refused. */
+  readonly consumerReserveBytes: number;
   /** Whether values may grow by a change that costs so much. */
   hasRoomFor(bytes: number): boolean;
   /** What was set off to free memory is still under way. */

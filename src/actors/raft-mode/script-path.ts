@@ -47,6 +47,8 @@ export class ScriptPath {
   /** Keys of scripts whose transaction is under way. */
   private readonly busy = new Set<string>();
   private overtaken = false;
+  /** Scripts whose common transaction was refused. Each gets one of its own, so that a producer does not fail a consumer. */
+  private readonly separated = new WeakSet<PendingScript>();
 
   constructor(parts: ScriptPathParts) {
     this.parts = parts;
@@ -89,7 +91,7 @@ export class ScriptPath {
     );
     if (done === undefined) return false;
     this.waiting = this.waiting.filter((each) => each !== pending);
-    const { told, unchanged, requests, events = [] } = done;
+    const { told, unchanged, requests, events = [], mayUseReserve } = done;
     const write = {
       type: 'transaction',
       key: request.key,
@@ -97,6 +99,7 @@ export class ScriptPath {
       ...withLastDeletes(requests),
       events,
       atIndex: this.parts.nextIndex(),
+      ...(mayUseReserve && { mayUseReserve }),
     } as const;
     this.propose({ keys: new Set(keysOf(pending)), scripts: [pending] }, write, [
       { type: 'transaction', replies: [], told },
@@ -120,7 +123,9 @@ export class ScriptPath {
       const found = new Set(keys.flatMap((key) => groupOf.get(key) ?? []));
       const [group = { keys: new Set<string>(), scripts: [] }] = found;
       const isHeldUp = keys.some((key) => this.busy.has(key) || heldUp.has(key));
-      if (isHeldUp || found.size > 1 || group.scripts.length >= MOST_TOGETHER) {
+      const [first] = group.scripts;
+      const isSeparate = first !== undefined && (this.separated.has(first) || this.separated.has(pending));
+      if (isHeldUp || isSeparate || found.size > 1 || group.scripts.length >= MOST_TOGETHER) {
         for (const key of keys) heldUp.add(key);
         left.push(pending);
         continue;
@@ -141,6 +146,7 @@ export class ScriptPath {
     engine.begin(read, wallMs, undefined, this.parts.knowsCollections());
     const answers: KvReply[] = [];
     const events: KeyEvent[] = [];
+    let mayUseReserve = true;
     for (const [place, pending] of scripts.entries()) {
       const answer = engine.run(pending.request.script, pending.request.requests);
       const reply: KvReply = { type: 'transaction', replies: [], told: answer.told };
@@ -149,6 +155,7 @@ export class ScriptPath {
         return this.runTogether({ keys, scripts: scripts.toSpliced(place, 1) }, wallMs);
       }
       answers.push(reply);
+      mayUseReserve &&= answer.mayUseReserve === true;
       for (const event of answer.events ?? []) events.push(event);
     }
     const { key } = scripts[0]?.request ?? {};
@@ -159,7 +166,7 @@ export class ScriptPath {
       this.waiting.unshift(...scripts.slice(half));
       return this.runTogether({ keys, scripts: scripts.slice(0, half) }, wallMs);
     }
-    this.propose({ keys, scripts }, request, answers);
+    this.propose({ keys, scripts }, mayUseReserve ? { ...request, mayUseReserve } : request, answers);
   }
 
   private propose({ keys, scripts }: Group, request: Transaction, answers: readonly KvReply[]): void {
@@ -182,7 +189,15 @@ export class ScriptPath {
         this.overtaken = true;
         this.waiting.unshift(...scripts);
       },
-      onFailure: (error: DcacheError) => settle((pending) => pending.failed(error)),
+      onFailure: (error: DcacheError) => {
+        const isForSize = error.code === 'STORE_FULL' || error.code === 'VALUE_TOO_LARGE';
+        if (!isForSize || scripts.length === 1) return settle((pending) => pending.failed(error));
+        settle((pending) => {
+          pending.exposed = false;
+          this.separated.add(pending);
+        });
+        this.waiting.unshift(...scripts);
+      },
     });
   }
 }

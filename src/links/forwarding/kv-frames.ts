@@ -2,6 +2,7 @@
 import { ByteReader, MalformedBytes } from '../../base/byte-reader.js';
 import { LIMITS } from '../../base/limits.js';
 import type { KvRequest } from '../../store/requests.js';
+import { isLongScript } from '../../store/scripts.js';
 import { FrameCollector } from '../data/frame-collector.js';
 import { LinkFault, PAYLOAD_UNIT_BYTES } from '../data/frame.js';
 import { type Answer, readAnswer, writeAnswer } from './answer-codec.js';
@@ -84,6 +85,9 @@ export function isSmall(request: KvRequest): boolean {
       return request.returnValue !== true;
     case 'scan':
       return !request.withValues;
+    case 'transaction':
+      // A program that runs in time slices may hand out a large backlog.
+      return !isLongScript(request);
     default:
       return true;
   }

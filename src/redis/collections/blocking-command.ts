@@ -28,9 +28,9 @@ export function blockingCommand(group: CommandGroup, row: BlockingRow): Command 
     ...rest,
     flags: [...row.flags, 'blocking'],
     goesAlone: true,
-    course: (args) => {
+    course: (args, context) => {
       timeoutIn(timeout(args));
-      return course(args);
+      return course(args, context);
     },
     run: async (client, args) => {
       const waitMs = timeoutIn(timeout(args));

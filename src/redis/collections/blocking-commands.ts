@@ -1,7 +1,7 @@
 /** The commands that wait for elements of lists and for members of sorted sets. */
 import { arg, type Command, keysBehind, NO_KEYS } from '../command.js';
 import { type BlockingRow, blockingCommand } from './blocking-command.js';
-import type { Course } from '../plan.js';
+import type { Course, CourseContext } from '../plan.js';
 import { popFirstScored, popFromAnySortedSet, type ScoreEnd, scoreReply } from './sorted-set-commands.js';
 import { type End, endAmong, moveElement, popFirst, popFromAny } from './list-commands.js';
 
@@ -9,8 +9,8 @@ const last = (args: readonly Buffer[]): Buffer | undefined => args.at(-1);
 const lists = { keys: [1, -2, 1], since: '2.0.0', usage: 'key [key ...] timeout' } as const;
 
 const popping = (end: End) =>
-  function* (args: readonly Buffer[]): Course {
-    const popped = yield* popFirst(args.slice(0, -1), end, 1);
+  function* (args: readonly Buffer[], context: CourseContext): Course {
+    const popped = yield* popFirst(args.slice(0, -1), end, 1, context);
     return popped === undefined ? { type: 'no-array' } : [popped.name, popped.elements[0] ?? null];
   };
 
@@ -46,7 +46,8 @@ const LISTS: readonly BlockingRow[] = [
     usage: 'timeout numkeys key [key ...] <LEFT | RIGHT> [COUNT count]',
     summary: 'LMPOP that waits',
     ...{ timeout: ([first]) => first, withOne: withCounted, findKeys: keysBehind(1) },
-    course: (args) => popFromAny(args.slice(1)),
+    delivers: 'wholeCount',
+    course: (args, context) => popFromAny(args.slice(1), context),
   },
 ];
 
@@ -56,8 +57,8 @@ function withCounted(args: readonly Buffer[], key: Buffer): readonly Buffer[] {
 }
 
 const poppingMember = (end: ScoreEnd) =>
-  function* (args: readonly Buffer[]): Course {
-    const popped = yield* popFirstScored(args.slice(0, -1), end, 1);
+  function* (args: readonly Buffer[], context: CourseContext): Course {
+    const popped = yield* popFirstScored(args.slice(0, -1), end, 1, context);
     const [first] = popped?.taken ?? [];
     return popped && first ? [popped.name, first.member, scoreReply(first.score)] : { type: 'no-array' };
   };
@@ -78,7 +79,8 @@ const SORTED_SETS: readonly BlockingRow[] = [
     usage: 'timeout numkeys key [key ...] <MIN | MAX> [COUNT count]',
     summary: 'ZMPOP that waits',
     ...{ timeout: ([first]) => first, withOne: withCounted, findKeys: keysBehind(1) },
-    course: (args) => popFromAnySortedSet(args.slice(1)),
+    delivers: 'wholeCount',
+    course: (args, context) => popFromAnySortedSet(args.slice(1), context),
   },
 ];
 

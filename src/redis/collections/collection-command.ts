@@ -1,6 +1,7 @@
 /** Commands about collections that are decided where their keys are (plan.ts), by themselves as well as in scripts and transactions. */
 import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
+import type { Ask } from '../../service/ask.js';
 import { asLongProgram } from '../../store/scripts.js';
 import {
   type Command,
@@ -13,15 +14,17 @@ import {
 } from '../command.js';
 import { askCommands } from '../commands-at-once.js';
 import { keysAmong } from '../keys-among.js';
-import type { Course } from '../plan.js';
+import { possibleRetries } from '../program-retries.js';
 import { runInTurn } from '../programs-in-turn.js';
 import type { RedisClient } from '../redis-client.js';
 import type { Reply } from '../replies.js';
 import { type CommandReplies, decodeReplies, encodeCommands } from '../scripts/program.js';
-import { oneByOne } from './one-by-one.js';
+import { ONE_BY_ONE_CONTEXT, oneByOne } from './one-by-one.js';
+import { popInSteps } from './pop-in-steps.js';
 
 export type CourseRow = Omit<Command, 'group' | 'keys' | 'run' | 'plan' | 'course'> &
-  Partial<Pick<Command, 'keys' | 'run'>> & { readonly course: (args: readonly Buffer[]) => Course };
+  Partial<Pick<Command, 'keys' | 'run'>> &
+  Required<Pick<Command, 'course'>>;
 
 export function courseCommand(group: CommandGroup, row: CourseRow): Command {
   const command: Command = {
@@ -55,24 +58,34 @@ export async function runCourse(
 ): Promise<Reply> {
   const keys = keysAmong(command, args);
   const readsOnly = !command.flags.includes('write');
-  const { requests, node } = client;
+  const { requests, node, protocol } = client;
   const { course } = command;
   // Without keys it will say what is wrong with its words.
   if (course !== undefined && (keys.length === 0 || (readsOnly && !node.service.areTogether(keys)))) {
-    return requests.alone((ask) => oneByOne(ask, course(args), client.protocol));
+    return requests.alone((ask) => oneByOne(ask, course(args, ONE_BY_ONE_CONTEXT), protocol));
   }
   if (!node.service.areTogether(keys)) throw crossSlot(node.owners);
   const program = encodeCommands({
     watched: [],
     yields,
     commands: [[Buffer.from(command.name), ...args]],
-    protocol: client.protocol,
+    protocol,
   });
-  const replyOf = (answer: CommandReplies): Reply => {
-    if (answer === 'tooLarge') throw new TooLargeForOneStep();
-    if (answer === 'changed' && yields !== undefined) return YIELDED;
-    if (answer === 'changed') throw new DcacheError('INTERNAL', 'nothing was watched, and something has changed');
-    return { type: 'written', bytes: 'refused' in answer ? answer.refused : (answer[0] ?? Buffer.alloc(0)) };
+  const replyOf = (answer: CommandReplies): Reply =>
+    answer === 'changed' && yields !== undefined ? YIELDED : replyIn(answer);
+  const script = { program, readsOnly };
+  const deliver = async (ask: Ask): Promise<Reply> => {
+    const possible = possibleRetries(node.service);
+    const retries = { ...possible, maySlice: possible.maySlice && runsInTurns(command) };
+    const { replies, limit } = await askCommands(ask, keys, script, retries);
+    const reply = firstReplyIn(replies);
+    if (command.delivers !== 'wholeCount' || limit === Infinity || reply === undefined) return replyOf(replies);
+    return popInSteps(command, args, { reply, limit }, async (key, words) => {
+      const next = encodeCommands({ watched: [], commands: [words], protocol });
+      const step = await askCommands(ask, [key], { program: next, readsOnly }, retries);
+      const popped = firstReplyIn(step.replies);
+      return popped && { reply: popped, limit: step.limit };
+    });
   };
   return runInTurn(client, {
     program,
@@ -83,12 +96,44 @@ export async function runCourse(
     usesOneKey: keys.length === 1,
     resultOf: (told) => replyOf(decodeReplies(told)),
     async byItself(ask) {
-      const answer = await askCommands(ask, keys, { program, readsOnly });
-      if (answer !== 'tooLarge' || course === undefined) return replyOf(answer);
-      if (goesOneByOne(command)) return oneByOne(ask, course(args), client.protocol);
-      if (command.inSteps?.suits(args) === true) return command.inSteps.run(client, ask, args);
-      if (!runsInTurns(command) || !node.service.hasDatabases) return replyOf(answer);
-      return replyOf(await askCommands(ask, keys, { program: asLongProgram(program), readsOnly }));
+      if (command.delivers !== undefined && !readsOnly) return deliver(ask);
+      const { inSteps } = command;
+      const hasSteps = (): boolean => inSteps?.suits(args) === true;
+      const asked = askCommands(ask, keys, script).then(({ replies }) => replies);
+      const replies = await unlessFull(asked, hasSteps);
+      if (replies !== 'tooLarge' || course === undefined) return replyOf(replies);
+      if (goesOneByOne(command)) {
+        return oneByOne(ask, course(args, ONE_BY_ONE_CONTEXT), protocol).catch((error: unknown) => {
+          // A very large stream cannot be read from here while producers add to it.
+          const isChanging = error instanceof DcacheError && error.code === 'OVERLOADED';
+          if (isChanging && readsOnly && command.group === 'stream') return deliver(ask);
+          throw error;
+        });
+      }
+      if (inSteps !== undefined && hasSteps()) return inSteps.run(client, ask, args);
+      if (!runsInTurns(command) || !node.service.hasDatabases) return replyOf(replies);
+      return replyOf((await askCommands(ask, keys, { program: asLongProgram(program), readsOnly })).replies);
     },
   });
+}
+
+/** The reply of a list of one command that watches nothing. @throws CommandError if it was too large */
+export function replyIn(replies: CommandReplies): Extract<Reply, { readonly type: 'written' }> {
+  if (replies === 'tooLarge') throw new TooLargeForOneStep();
+  if (replies === 'changed') throw new DcacheError('INTERNAL', 'nothing was watched, and something has changed');
+  return { type: 'written', bytes: 'refused' in replies ? replies.refused : (replies[0] ?? Buffer.alloc(0)) };
+}
+
+/** A removal needs memory for the pages that it rewrites. Where it has smaller steps, a refusal for that counts as too large. */
+export async function unlessFull(asked: Promise<CommandReplies>, hasSteps: () => boolean): Promise<CommandReplies> {
+  try {
+    return await asked;
+  } catch (error) {
+    if (error instanceof DcacheError && error.code === 'STORE_FULL' && hasSteps()) return 'tooLarge';
+    throw error;
+  }
+}
+
+function firstReplyIn(replies: CommandReplies): Uint8Array | undefined {
+  return typeof replies === 'string' || 'refused' in replies ? undefined : replies[0];
 }

@@ -18,7 +18,7 @@ import {
   word,
 } from '../command.js';
 import { announce, ITEMS_A_PIECE } from '../pacing.js';
-import { ask, type Course, type Plan } from '../plan.js';
+import { ask, type Course, type CourseContext, type Plan } from '../plan.js';
 import { type CommandRow, toCommand } from '../planned-command.js';
 import { OK, type Reply } from '../replies.js';
 import { type CourseRow, courseCommand } from './collection-command.js';
@@ -137,12 +137,12 @@ const pushing = (end: End, onlyIfThere = false) =>
   };
 
 const popping = (end: End) =>
-  function* (args: readonly Buffer[]): Course {
+  function* (args: readonly Buffer[], { quota }: CourseContext): Course {
     if (args.length > 2) throw new CommandError(`ERR wrong number of arguments for '${end[0]}pop' command`);
     const count = args.length < 2 ? undefined : positive(arg(args, 1));
     const list = yield* List.open(arg(args, 0));
     if (list.length === 0) return count === undefined ? null : NO_ARRAY;
-    const gone = yield* list.pop(end, count ?? 1);
+    const gone = yield* list.pop(end, count === undefined ? 1 : quota.grant(Math.min(count, list.length)));
     yield* list.save();
     return count === undefined ? (gone[0] ?? null) : gone;
   };
@@ -193,7 +193,7 @@ const TRIM_IN_STEPS: Removal = {
     const [start, stop] = [integer(arg(args, 1)), integer(arg(args, 2))];
     return start === 0 ? stop >= 0 : start < 0 && stop === -1;
   },
-  reply: OK,
+  reply: () => OK,
 };
 
 function* setAt(args: readonly Buffer[]): Course {
@@ -276,11 +276,16 @@ export function* moveElement(from: Uint8Array, to: Uint8Array, ends: readonly [E
 }
 
 /** From the first of several lists that has any, with its name; undefined: none has. */
-export function* popFirst(keys: readonly Uint8Array[], end: End, count: number): Steps<Popped | undefined> {
+export function* popFirst(
+  keys: readonly Uint8Array[],
+  end: End,
+  count: number,
+  { quota }: CourseContext,
+): Steps<Popped | undefined> {
   for (const key of keys) {
     const list = yield* List.open(key);
     if (list.length === 0) continue;
-    const elements = yield* list.pop(end, count);
+    const elements = yield* list.pop(end, quota.grant(Math.min(count, list.length)));
     yield* list.save();
     return { name: nameOf(key), elements };
   }
@@ -293,7 +298,7 @@ interface Popped {
 }
 
 /** `numkeys key [key ...] LEFT|RIGHT [COUNT count]` */
-export function* popFromAny(args: readonly Buffer[]): Course {
+export function* popFromAny(args: readonly Buffer[], context: CourseContext): Course {
   const numbered = integerFrom(1, arg(args, 0), 'numkeys should be greater than 0');
   const [direction, ...options] = args.slice(1 + numbered);
   const end = endAmong([direction ?? Buffer.alloc(0)], 0);
@@ -302,7 +307,7 @@ export function* popFromAny(args: readonly Buffer[]): Course {
     if (options.length !== 2 || word(options, 0) !== 'count') throw syntaxError();
     count = integerFrom(1, arg(options, 1), 'count should be greater than 0');
   }
-  const popped = yield* popFirst(args.slice(1, 1 + numbered), end, count);
+  const popped = yield* popFirst(args.slice(1, 1 + numbered), end, count, context);
   return popped === undefined ? NO_ARRAY : [popped.name, popped.elements];
 }
 
@@ -343,11 +348,13 @@ const COURSES: readonly CourseRow[] = [
   {
     ...{ name: 'lpop', arity: -2, flags: ['write', 'fast'], since: '1.0.0', usage: 'key [count]' },
     summary: 'Takes elements from the front',
+    delivers: 'wholeCount',
     course: popping('left'),
   },
   {
     ...{ name: 'rpop', arity: -2, flags: ['write', 'fast'], since: '1.0.0', usage: 'key [count]' },
     summary: 'Takes elements from the end, the last one first',
+    delivers: 'wholeCount',
     course: popping('right'),
   },
   {
@@ -397,6 +404,7 @@ const COURSES: readonly CourseRow[] = [
     usage: 'numkeys key [key ...] <LEFT | RIGHT> [COUNT count]',
     summary: 'Takes elements from the first of several lists that has any',
     findKeys: keysBehind(0),
+    delivers: 'wholeCount',
     course: popFromAny,
   },
 ];

@@ -14,12 +14,15 @@ import { encodeValues } from '../../store/hashes/hash-answers.js';
 import { FOREVER, type KeyRequest } from '../../store/requests.js';
 import { joined, writtenInPieces } from '../large-replies.js';
 import { forEachPaced, Pace } from '../pacing.js';
-import { type Course, type KeyAnswer, NOTHING } from '../plan.js';
+import { type Course, type CourseContext, type KeyAnswer, NOTHING } from '../plan.js';
 import type { Protocol, Reply } from '../replies.js';
 import { putCollection } from './put-collection.js';
 
 /** Values of some fields of one collection, as hash-answers.ts has them. */
 type FieldSource = (names: readonly Uint8Array[]) => Promise<Uint8Array | null> | Uint8Array;
+
+/** The context of a course that runs here, which is not atomic, needs no delivery limit and changes no stream. */
+export const ONE_BY_ONE_CONTEXT: CourseContext = { quota: { grant: (wanted) => wanted }, indexesGroups: false };
 
 /** @param ask when its turn has come. @param course writes nothing, or deletes a key and then gives it all of its fields at once */
 export async function oneByOne(ask: Ask, course: Course, protocol: Protocol): Promise<Reply> {

@@ -3,6 +3,7 @@ import { EMPTY_BYTES, toLatin1 } from '../../base/bytes.js';
 import { LIMITS } from '../../base/limits.js';
 import { SCAN_END } from '../../store/hashes/buckets.js';
 import { eachFieldIn, type Field, fieldsIn } from '../../store/hashes/fields.js';
+import { pageIn } from '../../store/hashes/hash-answers.js';
 import { CommandError, wrongType } from '../command.js';
 import { ITEMS_A_PIECE, mapPaced, type Paced } from '../pacing.js';
 import { asked } from '../plan.js';
@@ -16,6 +17,29 @@ const MOST_DRAWS = 64;
 const REPLY_BYTES = 16;
 
 const below = (count: number): number => Math.floor(Math.random() * count);
+
+/**
+ * As `randomFields` with a positive count, also of a collection that is too large to be read at once. There it scans from a random
+ * position: the scan order follows the hash of the names, so a stretch of it is a fair sample.
+ */
+export function* distinctRandomFields(key: Uint8Array, of: 'hash' | 'set', count: number): Steps<readonly Field[]> {
+  const { fieldCount = 0, valueBytes } = yield* asked({ type: 'inspect', key });
+  if (fieldCount === 0 || valueBytes <= LIMITS.maxTransactionBytes) return yield* randomFields(key, of, count);
+  const wanted = Math.min(count, fieldCount);
+  const picked = new Map<string, Field>();
+  let [from, wraps] = [below(SCAN_END), 0];
+  do {
+    const limit = Math.min(Math.max(1, wanted - picked.size), LIMITS.maxScanPage);
+    const { next, fields } = pageIn(
+      (yield* asked({ type: 'get', key, hash: { type: 'page', from, limit, of } })).value,
+    );
+    const fresh = fields.filter(({ name }) => !picked.has(toLatin1(name)));
+    for (const field of yield* pickedAmong(fresh, wanted - picked.size)) picked.set(toLatin1(field.name), field);
+    if (next === 0) wraps++;
+    from = next;
+  } while (picked.size < wanted && wraps < 2);
+  return [...picked.values()];
+}
 
 /** @param count so many, or all if there are fewer, each once. Negative: exactly so many, some perhaps several times */
 export function* randomFields(key: Uint8Array, of: 'hash' | 'set', count: number): Steps<readonly Field[]> {

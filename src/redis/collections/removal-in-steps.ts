@@ -1,54 +1,88 @@
 /** Commands that remove more of a collection than one turn takes: they come to the same step by step, and others may see the middle. */
 import { toLatin1 } from '../../base/bytes.js';
+import { DcacheError } from '../../base/errors.js';
 import type { Ask } from '../../service/ask.js';
 import { databaseOf } from '../../store/databases.js';
 import { arg, type Command, type CommandGroup } from '../command.js';
-import { askScript } from '../programs-in-turn.js';
+import { carryOutAtOnce } from '../commands-at-once.js';
+import { keysAmong } from '../keys-among.js';
+import { askWithRetries } from '../program-retries.js';
 import type { RedisClient } from '../redis-client.js';
 import type { Reply } from '../replies.js';
 import { encodeProgram } from '../scripts/program.js';
 import { messagesIn } from '../scripts/published.js';
-import { type CourseRow, courseCommand } from './collection-command.js';
+import { type CourseRow, courseCommand, replyIn, unlessFull } from './collection-command.js';
 
 /** Elements: each may have a page of its own. */
 export const A_STEP = 250;
 
 export interface Removal {
-  /** In Lua: removes some of those that the command would at that moment, and tells how many. `ARGV` are the words behind the key. */
+  /** In Lua: removes some of those that the command would at that moment, and tells how many. `ARGV` are the arguments other than the key. */
   readonly step: string;
   /** Whether the words mean the same after each step; always if left out. */
   readonly isRepeatable?: (args: readonly Buffer[]) => boolean;
   /** In place of the number of all that were removed. */
-  readonly reply?: Reply;
+  readonly reply?: (args: readonly Buffer[], removed: number) => Reply;
 }
 
 export function removingCommand(group: CommandGroup, row: CourseRow, { step, isRepeatable, reply }: Removal): Command {
   const text = Buffer.from(step);
-  return courseCommand(group, {
+  const command: Command = courseCommand(group, {
     ...row,
     inSteps: {
       suits: (args) => isRepeatable?.(args) !== false,
-      run: (client, ask, args) => removeInSteps(client, ask, args, text, reply),
+      run: (client, ask, args) => removeInSteps(client, ask, arg(keysAmong(command, args), 0), args, text, reply),
     },
   });
+  return command;
 }
 
 async function removeInSteps(
   { protocol }: RedisClient,
   ask: Ask,
+  key: Buffer,
   args: readonly Buffer[],
   text: Buffer,
-  reply?: Reply,
+  reply: Removal['reply'],
 ): Promise<Reply> {
-  const key = arg(args, 0);
   const scope = { database: databaseOf(key), isCluster: false, declared: 1, prefixes: [] };
-  const script = { program: encodeProgram({ text, args: args.slice(1), protocol, scope }), readsOnly: false };
+  const script = {
+    program: encodeProgram({ text, args: args.toSpliced(args.indexOf(key), 1), protocol, scope }),
+    readsOnly: false,
+  };
   for (let removed = 0; ;) {
-    const bytes = messagesIn(await askScript(ask, [key], script)).reply;
+    const { told } = await askWithRetries(ask, [key], script, { maySlice: true, mayLimit: false });
+    const bytes = messagesIn(told).reply;
     const count = /^:(\d+)\r\n$/.exec(toLatin1(bytes))?.[1];
     // Somebody has put something else there meanwhile.
     if (count === undefined) return { type: 'written', bytes };
     removed += Number(count);
-    if (Number(count) < A_STEP) return reply ?? removed;
+    if (Number(count) < A_STEP) return reply?.(args, removed) ?? removed;
   }
+}
+
+/**
+ * A command that removes the elements that it names, such as XACK, and returns their number. If it is too large for one step or for the
+ * free memory, each half of the elements is removed by itself.
+ * @param fixed the number of arguments before the elements, of which the first is the key
+ */
+export function removingNamed(group: CommandGroup, row: CourseRow, fixed: number): Command {
+  const inHalves = async (client: RedisClient, ask: Ask, args: readonly Buffer[]): Promise<Reply> => {
+    const middle = (fixed + args.length) >> 1;
+    const first = await tryRemoval(client, ask, args.slice(0, middle));
+    if (typeof first !== 'number') return first;
+    const second = await tryRemoval(client, ask, args.toSpliced(fixed, middle - fixed)).catch((error: unknown) => {
+      throw new DcacheError('OUTCOME_UNKNOWN', 'only a part of the elements may be removed', { cause: error });
+    });
+    return typeof second === 'number' ? first + second : second;
+  };
+  const suits = (args: readonly Buffer[]): boolean => args.length > fixed + 1;
+  const tryRemoval = async (client: RedisClient, ask: Ask, args: readonly Buffer[]): Promise<Reply> => {
+    const list = { watched: [], commands: [[Buffer.from(row.name), ...args]], readsOnly: false };
+    const replies = await unlessFull(carryOutAtOnce(client, ask, args.slice(0, 1), list), () => suits(args));
+    if (replies === 'tooLarge' && suits(args)) return inHalves(client, ask, args);
+    const reply = replyIn(replies);
+    return toLatin1(reply.bytes).startsWith(':') ? Number(toLatin1(reply.bytes).slice(1)) : reply;
+  };
+  return courseCommand(group, { ...row, inSteps: { suits, run: inHalves } });
 }

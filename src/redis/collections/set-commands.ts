@@ -24,12 +24,12 @@ import {
 } from '../command.js';
 import { repliedFields } from '../large-replies.js';
 import { filterPaced, forEachPaced, mapPaced, type Paced } from '../pacing.js';
-import { ask, asked, type Course, type Plan } from '../plan.js';
+import { ask, asked, type Course, type CourseContext, type Plan } from '../plan.js';
 import { type CommandRow, toCommand } from '../planned-command.js';
 import type { Reply } from '../replies.js';
 import { type CourseRow, courseCommand } from './collection-command.js';
 import type { Steps } from './collection-draft.js';
-import { randomFields } from './random-fields.js';
+import { distinctRandomFields, randomFields } from './random-fields.js';
 import { scanFields } from './scan-fields.js';
 
 const READ: readonly CommandFlag[] = ['readonly', 'fast'];
@@ -90,11 +90,13 @@ function* random(args: readonly Buffer[]): Course {
   return yield* sample(key, Number(count));
 }
 
-function* pop(args: readonly Buffer[]): Course {
+function* pop(args: readonly Buffer[], { quota }: CourseContext): Course {
   if (args.length > 2) throw syntaxError();
   const key = arg(args, 0);
   const count = args.length < 2 ? undefined : positive(arg(args, 1));
-  const gone = yield* sample(key, count ?? 1);
+  const { fieldCount = 0 } = yield* asked({ type: 'inspect', key });
+  const granted = count === undefined ? 1 : quota.grant(Math.min(count, fieldCount));
+  const gone = (yield* distinctRandomFields(key, 'set', granted)).map(({ name }) => name);
   if (gone.length > 0) yield* asked({ type: 'change-hash', key, change: { type: 'remove', names: gone, ...SET } });
   return count === undefined ? (gone[0] ?? null) : setOf(gone);
 }
@@ -211,6 +213,7 @@ const COURSES: readonly CourseRow[] = [
   {
     ...{ name: 'spop', arity: -2, flags: ['write', 'fast'], since: '1.0.0', usage: 'key [count]' },
     summary: 'Takes members out at random',
+    delivers: 'wholeCount',
     course: pop,
   },
   {

@@ -16,7 +16,7 @@ import {
   word,
 } from '../command.js';
 import { doubleText, parseDouble } from '../doubles.js';
-import { ask, type Course, type Plan } from '../plan.js';
+import { ask, type Course, type CourseContext, type Plan } from '../plan.js';
 import { type CommandRow, toCommand } from '../planned-command.js';
 import type { Reply } from '../replies.js';
 import { textOf } from '../scripts/program.js';
@@ -41,9 +41,11 @@ export const scoredReply = (members: readonly ScoredMember[]): Reply => ({
 });
 
 /** A course about one sorted set. What is wrong with the words is told before it is looked at. */
-export const onSortedSet = (workOf: (args: readonly Buffer[]) => (set: SortedSet) => Steps<Reply>) =>
-  function* (args: readonly Buffer[]): Course {
-    const work = workOf(args);
+export const onSortedSet = (
+  workOf: (args: readonly Buffer[], context: CourseContext) => (set: SortedSet) => Steps<Reply>,
+) =>
+  function* (args: readonly Buffer[], context: CourseContext): Course {
+    const work = workOf(args, context);
     const set = yield* SortedSet.open(arg(args, 0));
     const reply = yield* work(set);
     yield* set.save();
@@ -158,21 +160,30 @@ function* take(set: SortedSet, end: ScoreEnd, count: number): Steps<ScoredMember
   return (yield* set.remove(Math.max(0, set.count - count), set.count)).reverse();
 }
 
-const pop = (end: ScoreEnd) => (args: readonly Buffer[]) => {
-  if (args.length > 2) throw syntaxError();
-  const count = args.length < 2 ? undefined : positive(arg(args, 1));
-  return function* (set: SortedSet): Steps<Reply> {
-    const taken = yield* take(set, end, count ?? 1);
-    return count === undefined ? taken.flatMap(({ member, score }) => [member, scoreReply(score)]) : scoredReply(taken);
+const pop =
+  (end: ScoreEnd) =>
+  (args: readonly Buffer[], { quota }: CourseContext) => {
+    if (args.length > 2) throw syntaxError();
+    const count = args.length < 2 ? undefined : positive(arg(args, 1));
+    return function* (set: SortedSet): Steps<Reply> {
+      const taken = yield* take(set, end, count === undefined ? 1 : quota.grant(Math.min(count, set.count)));
+      return count === undefined
+        ? taken.flatMap(({ member, score }) => [member, scoreReply(score)])
+        : scoredReply(taken);
+    };
   };
-};
 
 /** From the first that has any; undefined: none has. */
-export function* popFirstScored(keys: readonly Uint8Array[], end: ScoreEnd, count: number): Steps<Popped | undefined> {
+export function* popFirstScored(
+  keys: readonly Uint8Array[],
+  end: ScoreEnd,
+  count: number,
+  { quota }: CourseContext,
+): Steps<Popped | undefined> {
   for (const key of keys) {
     const set = yield* SortedSet.open(key);
     if (set.count === 0) continue;
-    const taken = yield* take(set, end, count);
+    const taken = yield* take(set, end, quota.grant(Math.min(count, set.count)));
     yield* set.save();
     return { name: nameOf(key), taken };
   }
@@ -185,14 +196,14 @@ interface Popped {
 }
 
 /** `numkeys key [key ...] MIN|MAX [COUNT count]` */
-export function* popFromAnySortedSet(args: readonly Buffer[]): Course {
+export function* popFromAnySortedSet(args: readonly Buffer[], context: CourseContext): Course {
   const places = integerFrom(1, arg(args, 0), 'numkeys should be greater than 0');
   const options = args.slice(1 + places);
   const end = word(options, 0);
   if (end !== 'min' && end !== 'max') throw syntaxError();
   if (options.length !== 1 && (options.length !== 3 || word(options, 1) !== 'count')) throw syntaxError();
   const count = options.length === 1 ? 1 : integerFrom(1, arg(options, 2), 'count should be greater than 0');
-  const popped = yield* popFirstScored(args.slice(1, 1 + places), end, count);
+  const popped = yield* popFirstScored(args.slice(1, 1 + places), end, count, context);
   if (popped === undefined) return { type: 'no-array' };
   return [popped.name, popped.taken.map(({ member, score }) => [member, scoreReply(score)])];
 }
@@ -304,11 +315,13 @@ const COURSES: readonly CourseRow[] = [
   {
     ...{ name: 'zpopmin', arity: -2, flags: ['write', 'fast'], since: '5.0.0', usage: 'key [count]' },
     summary: 'Takes out the members with the lowest scores',
+    delivers: 'wholeCount',
     course: onSortedSet(pop('min')),
   },
   {
     ...{ name: 'zpopmax', arity: -2, flags: ['write', 'fast'], since: '5.0.0', usage: 'key [count]' },
     summary: 'Takes out those with the highest',
+    delivers: 'wholeCount',
     course: onSortedSet(pop('max')),
   },
   {
@@ -316,6 +329,7 @@ const COURSES: readonly CourseRow[] = [
     usage: 'numkeys key [key ...] MIN | MAX [COUNT count]',
     summary: 'The same for the first of several sorted sets that has any',
     findKeys: keysBehind(0),
+    delivers: 'wholeCount',
     course: popFromAnySortedSet,
   },
   {

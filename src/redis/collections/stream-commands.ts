@@ -2,13 +2,13 @@
 import { valuesIn } from '../../store/hashes/hash-answers.js';
 import { arg, type Command, CommandError, type CommandFlag, integer, syntaxError, word } from '../command.js';
 import { announce, mapPaced } from '../pacing.js';
-import { ask, type Course, type Plan } from '../plan.js';
+import { ask, type Course, type CourseContext, type Plan } from '../plan.js';
 import { type CommandRow, toCommand } from '../planned-command.js';
 import { OK, type Reply } from '../replies.js';
 import { type CourseRow, courseCommand } from './collection-command.js';
 import type { Steps } from './collection-draft.js';
 import { countIn, ROOT_NAME } from '../../order/ordered.js';
-import { A_STEP, removingCommand } from './removal-in-steps.js';
+import { A_STEP, removingCommand, removingNamed } from './removal-in-steps.js';
 import { type Entry, Stream } from './stream.js';
 import { idOf, idText, invalidId, MAX_HALF, MAX_ID, msOf, readId, readRange } from './stream-id.js';
 
@@ -119,7 +119,7 @@ function nextId(requested: RequestedId, { lastId }: Stream): bigint {
   return (lastId & MAX_HALF) === MAX_HALF ? lastId : lastId + 1n;
 }
 
-function* add(args: readonly Buffer[]): Course {
+function* add(args: readonly Buffer[], context: CourseContext): Course {
   const { trim, onlyIfThere, end } = optionsIn(args, true);
   const content = args.slice(end + 1);
   if (content.length < 2 || content.length % 2 !== 0) {
@@ -130,7 +130,7 @@ function* add(args: readonly Buffer[]): Course {
   if (requested.type === 'exact' && requested.id === 0n) {
     throw new CommandError('ERR The ID specified in XADD must be greater than 0-0');
   }
-  const stream = yield* Stream.open(arg(args, 0));
+  const stream = yield* Stream.open(arg(args, 0), context);
   if (onlyIfThere && !stream.isThere) return null;
   const id = nextId(requested, stream);
   if (id <= stream.lastId) {
@@ -142,19 +142,19 @@ function* add(args: readonly Buffer[]): Course {
   return idText(id);
 }
 
-function* trim(args: readonly Buffer[]): Course {
+function* trim(args: readonly Buffer[], context: CourseContext): Course {
   const options = optionsIn(args, false).trim;
   if (options === undefined) throw syntaxError('XTRIM must be called with an explicit trimming strategy');
-  const stream = yield* Stream.open(arg(args, 0));
+  const stream = yield* Stream.open(arg(args, 0), context);
   if (!stream.isThere) return 0;
   const removed = yield* trimBy(stream, options);
   if (removed > 0) yield* stream.save();
   return removed;
 }
 
-function* remove(args: readonly Buffer[]): Course {
+function* remove(args: readonly Buffer[], context: CourseContext): Course {
   const ids = args.slice(1).map((id) => readId(id));
-  const stream = yield* Stream.open(arg(args, 0));
+  const stream = yield* Stream.open(arg(args, 0), context);
   if (!stream.isThere) return 0;
   let removed = 0;
   for (const id of ids) if (yield* stream.remove(id)) removed++;
@@ -174,7 +174,7 @@ const ranging = (isReversed: boolean) =>
     return yield* mapPaced(yield* stream.range(from, to, count, isReversed), entryReply);
   };
 
-function* setLastId(args: readonly Buffer[]): Course {
+function* setLastId(args: readonly Buffer[], context: CourseContext): Course {
   const lastId = readId(arg(args, 1));
   let [added, deletedId]: [number | undefined, bigint | undefined] = [undefined, undefined];
   for (let i = 2; i < args.length; i += 2) {
@@ -189,7 +189,7 @@ function* setLastId(args: readonly Buffer[]): Course {
       }
     } else throw syntaxError();
   }
-  const stream = yield* Stream.open(arg(args, 0));
+  const stream = yield* Stream.open(arg(args, 0), context);
   if (!stream.isThere) throw new CommandError('ERR no such key');
   const [last] = yield* stream.range(0n, MAX_ID, 1, true);
   if (last !== undefined && lastId < last.id) {
@@ -218,17 +218,22 @@ const ROWS: readonly CommandRow[] = [
   },
 ];
 
+const XDEL: CourseRow = {
+  name: 'xdel',
+  arity: -3,
+  flags: ['write', 'fast'],
+  since: '5.0.0',
+  usage: 'key id [id ...]',
+  summary: 'Removes entries by their names',
+  course: remove,
+};
+
 const COURSES: readonly CourseRow[] = [
   {
     ...{ name: 'xadd', arity: -5, flags: WRITE, since: '5.0.0' },
     usage: 'key [NOMKSTREAM] [<MAXLEN | MINID> [= | ~] threshold [LIMIT count]] <* | id> field value [field value ...]',
     summary: 'Adds an entry to a stream and tells its name',
     course: add,
-  },
-  {
-    ...{ name: 'xdel', arity: -3, flags: ['write', 'fast'], since: '5.0.0', usage: 'key id [id ...]' },
-    summary: 'Removes entries by their names',
-    course: remove,
   },
   {
     ...{ name: 'xrange', arity: -4, flags: READ, since: '5.0.0', usage: 'key start end [COUNT count]' },
@@ -254,6 +259,7 @@ const TRIMMED_A_STEP = Math.ceil(A_STEP / TRIMMED_TOGETHER) * TRIMMED_TOGETHER;
 export const STREAM_COMMANDS: readonly Command[] = [
   ...ROWS.map((row) => toCommand('stream', row)),
   ...COURSES.map((row) => courseCommand('stream', row)),
+  removingNamed('stream', XDEL, 1),
   removingCommand(
     'stream',
     {

@@ -1,4 +1,5 @@
 /** Commands for groups of consumers, but for what they read (stream-read.ts). */
+import { LIMITS } from '../../base/limits.js';
 import { nameOf } from '../../store/databases.js';
 import {
   arg,
@@ -10,13 +11,14 @@ import {
   syntaxError,
   word,
 } from '../command.js';
-import type { Course } from '../plan.js';
+import type { Course, CourseContext } from '../plan.js';
 import { OK, type Reply } from '../replies.js';
 import { type CourseRow, courseCommand } from './collection-command.js';
 import type { Steps } from './collection-draft.js';
-import { type Entry, Stream } from './stream.js';
+import { A_STEP, type Removal, removingCommand, removingNamed } from './removal-in-steps.js';
+import { type Entry, entryBytes, Stream } from './stream.js';
 import { entryReply } from './stream-commands.js';
-import type { Consumer, Group, Pending } from './stream-group.js';
+import type { Group } from './stream-group.js';
 import { idText, MAX_ID, readId, readRange } from './stream-id.js';
 import { entriesUpTo } from './stream-read.js';
 
@@ -33,16 +35,16 @@ interface Opened {
 }
 
 /** @throws CommandError NOGROUP */
-function* openGroup(key: Buffer, name: Buffer): Steps<Opened> {
-  const stream = yield* Stream.open(key);
+function* openGroup(key: Buffer, name: Buffer, context: CourseContext): Steps<Opened> {
+  const stream = yield* Stream.open(key, context);
   const group = yield* stream.group(name);
   if (group !== undefined) return { stream, group };
   const shown = Buffer.from(nameOf(key)).toString();
   throw new CommandError(`NOGROUP No such key '${shown}' or consumer group '${name.toString()}'`);
 }
 
-function* acknowledge(args: readonly Buffer[]): Course {
-  const stream = yield* Stream.open(arg(args, 0));
+function* acknowledge(args: readonly Buffer[], context: CourseContext): Course {
+  const stream = yield* Stream.open(arg(args, 0), context);
   const group = yield* stream.group(arg(args, 1));
   if (group === undefined) return 0;
   const ids = args.slice(2).map((id) => readId(id));
@@ -53,7 +55,7 @@ function* acknowledge(args: readonly Buffer[]): Course {
   return settled;
 }
 
-function* pending(args: readonly Buffer[]): Course {
+function* pending(args: readonly Buffer[], context: CourseContext): Course {
   const options = args.slice(2);
   let leastIdleMs = 0;
   if (options.length > 0 && word(options, 0) === 'idle') {
@@ -64,14 +66,14 @@ function* pending(args: readonly Buffer[]): Course {
   if (options.length > 0 && (options.length < 3 || options.length > 4)) throw syntaxError();
   const range = options.length > 0 ? readRange(arg(options, 0), arg(options, 1)) : undefined;
   const count = range === undefined ? 0 : Math.max(0, integer(arg(options, 2)));
-  const { group } = yield* openGroup(arg(args, 0), arg(args, 1));
+  const { group } = yield* openGroup(arg(args, 0), arg(args, 1), context);
   if (range === undefined) return yield* pendingInShort(group);
-  const consumer = options.length > 3 ? group.find(arg(options, 3)) : undefined;
+  const consumer = options.length > 3 ? yield* group.consumers.find(arg(options, 3)) : undefined;
   if (options.length > 3 && consumer === undefined) return [];
   const nowMs = Date.now();
-  const found = yield* group.pendingFrom(...range, count, (one) => {
-    return (consumer === undefined || one.consumer === consumer) && nowMs - one.deliveredMs >= leastIdleMs;
-  });
+  const [from, to] = range;
+  const deliveredByMs = leastIdleMs > 0 ? nowMs - leastIdleMs : Infinity;
+  const found = yield* group.findPending({ from, to, count, consumer, deliveredByMs });
   return found.map(({ id, consumer: { name }, deliveredMs, deliveries }) => {
     return [idText(id), name, Math.max(0, nowMs - deliveredMs), deliveries];
   });
@@ -80,12 +82,10 @@ function* pending(args: readonly Buffer[]): Course {
 function* pendingInShort(group: Group): Steps<Reply> {
   const total = group.pendingCount;
   if (total === 0) return [0, null, null, NO_ARRAY];
-  const [first, last] = yield* group.ends();
-  const busy = group.consumers.filter((consumer) => consumer.pending > 0).sort(byName);
+  const [first, last] = yield* group.pendingBounds();
+  const busy = yield* group.busyConsumers();
   return [total, idText(first), idText(last), busy.map(({ name, pending: count }) => [name, String(count)])];
 }
-
-export const byName = (a: Consumer, b: Consumer): number => Buffer.compare(a.name, b.name);
 
 interface ClaimOptions {
   readonly ids: readonly bigint[];
@@ -116,24 +116,28 @@ function claimOptionsIn(args: readonly Buffer[], nowMs: number): ClaimOptions {
   }
   // A time that is to come, or none, is now.
   const deliveredMs = options.deliveredMs > nowMs || options.deliveredMs < 0 ? nowMs : options.deliveredMs;
-  return { ...options, deliveredMs };
+  const deliveries = options.deliveries !== undefined && options.deliveries >= 0 ? options.deliveries : undefined;
+  return { ...options, deliveredMs, deliveries };
 }
 
-function* claim(args: readonly Buffer[]): Course {
+function* claim(args: readonly Buffer[], context: CourseContext): Course {
   const leastIdleMs = Math.max(
     0,
     integerFrom(-Number.MAX_SAFE_INTEGER, arg(args, 3), 'Invalid min-idle-time argument for XCLAIM'),
   );
   const nowMs = Date.now();
   const options = claimOptionsIn(args.slice(4), nowMs);
-  const { stream, group } = yield* openGroup(arg(args, 0), arg(args, 1));
-  const consumer = group.consumer(arg(args, 2), nowMs);
+  const { stream, group } = yield* openGroup(arg(args, 0), arg(args, 1), context);
+  const consumer = yield* group.consumers.findOrCreate(arg(args, 2), nowMs);
   consumer.seenMs = nowMs;
   if (options.lastId > group.lastId) group.lastId = options.lastId;
   const claimed: Entry[] = [];
+  const granted = context.quota.grant(options.ids.length);
+  let bytes = 0;
   for (const id of options.ids) {
+    if (claimed.length === granted || bytes >= LIMITS.maxGroupReadBytes) break;
     const old = yield* group.pendingOf(id);
-    const [entry] = yield* stream.find([id]);
+    const entry = yield* stream.find(id);
     if (entry === undefined) {
       yield* group.settle(id);
       continue;
@@ -143,6 +147,7 @@ function* claim(args: readonly Buffer[]): Course {
     const deliveries = options.deliveries ?? (old?.deliveries ?? 1) + (isShort ? 0 : 1);
     yield* group.deliver({ id, consumer, deliveredMs, deliveries });
     claimed.push(entry);
+    bytes += entryBytes(entry);
   }
   if (claimed.length > 0) consumer.activeMs = nowMs;
   group.save();
@@ -150,7 +155,7 @@ function* claim(args: readonly Buffer[]): Course {
   return claimed.map((entry) => (options.isShort ? idText(entry.id) : entryReply(entry)));
 }
 
-function* claimOld(args: readonly Buffer[]): Course {
+function* claimOld(args: readonly Buffer[], context: CourseContext): Course {
   const leastIdleMs = Math.max(
     0,
     integerFrom(-Number.MAX_SAFE_INTEGER, arg(args, 3), 'Invalid min-idle-time argument for XAUTOCLAIM'),
@@ -165,28 +170,30 @@ function* claimOld(args: readonly Buffer[]): Course {
     } else if (option === 'justid') isShort = true;
     else throw syntaxError();
   }
-  const { stream, group } = yield* openGroup(arg(args, 0), arg(args, 1));
+  const { stream, group } = yield* openGroup(arg(args, 0), arg(args, 1), context);
   const nowMs = Date.now();
-  const consumer = group.consumer(arg(args, 2), nowMs);
+  const consumer = yield* group.consumers.findOrCreate(arg(args, 2), nowMs);
   consumer.seenMs = nowMs;
-  const looked = yield* group.pendingFrom(from, MAX_ID, LOOKED_AT * count + 1);
+  const granted = context.quota.grant(Math.min(count, group.pendingCount, LIMITS.maxGroupReadEntries));
   const claimed: Entry[] = [];
   const deleted: bigint[] = [];
-  let next: Pending | undefined;
-  for (const [i, old] of looked.entries()) {
-    if (i === LOOKED_AT * count || claimed.length + deleted.length === count) {
-      next = old;
-      break;
-    }
-    const [entry] = yield* stream.find([old.id]);
+  let attempts = LOOKED_AT * granted;
+  let bytes = 0;
+  let [next] = yield* group.findPending({ from, count: 1 });
+  while (next !== undefined && attempts-- > 0) {
+    if (claimed.length + deleted.length === granted || bytes >= LIMITS.maxGroupReadBytes) break;
+    const { id, deliveredMs, deliveries } = next;
+    const entry = yield* stream.find(id);
     if (entry === undefined) {
-      yield* group.settle(old.id);
-      deleted.push(old.id);
-    } else if (nowMs - old.deliveredMs >= leastIdleMs) {
-      const deliveries = old.deliveries + (isShort ? 0 : 1);
-      yield* group.deliver({ id: old.id, consumer, deliveredMs: nowMs, deliveries });
+      yield* group.settle(id);
+      deleted.push(id);
+    } else if (nowMs - deliveredMs >= leastIdleMs) {
+      yield* group.deliver({ id, consumer, deliveredMs: nowMs, deliveries: deliveries + (isShort ? 0 : 1) });
       claimed.push(entry);
     }
+    // An entry that is not returned has been read all the same.
+    if (entry !== undefined) bytes += entryBytes(entry);
+    [next] = id < MAX_ID ? yield* group.findPending({ from: id + 1n, count: 1 }) : [];
   }
   if (claimed.length > 0) consumer.activeMs = nowMs;
   group.save();
@@ -199,7 +206,7 @@ function idOrLast(text: Buffer, { lastId }: Stream): bigint {
   return text.toString('latin1') === '$' ? lastId : readId(text);
 }
 
-function* manage(args: readonly Buffer[]): Course {
+function* manage(args: readonly Buffer[], context: CourseContext): Course {
   const subcommand = word(args, 0);
   const wanted = ARITY.get(subcommand);
   if (wanted === undefined) {
@@ -218,7 +225,7 @@ function* manage(args: readonly Buffer[]): Course {
     } else throw syntaxError();
   }
   const [key, name] = [arg(args, 1), arg(args, 2)];
-  const stream = yield* Stream.open(key);
+  const stream = yield* Stream.open(key, context);
   if (!stream.isThere && !makesStream) throw new CommandError(NO_STREAM);
   const found = yield* stream.group(name);
   if (subcommand === 'create') {
@@ -268,9 +275,9 @@ function* change(
     return OK;
   }
   const name = arg(args, 3);
-  const known = group.find(name);
+  const known = yield* group.consumers.find(name);
   if (subcommand === 'delconsumer') return known === undefined ? 0 : yield* group.removeConsumer(known);
-  group.consumer(name, Date.now());
+  yield* group.consumers.findOrCreate(name, Date.now());
   return known === undefined ? 1 : 0;
 }
 
@@ -284,12 +291,17 @@ export function* lagOf(stream: Stream, group: Group): Steps<number | null> {
   return read === undefined ? null : added - read;
 }
 
+const XACK: CourseRow = {
+  name: 'xack',
+  arity: -4,
+  flags: WRITE,
+  since: '5.0.0',
+  usage: 'key group id [id ...]',
+  summary: 'Says that entries are done: they are pending no longer',
+  course: acknowledge,
+};
+
 const COURSES: readonly CourseRow[] = [
-  {
-    ...{ name: 'xack', arity: -4, flags: WRITE, since: '5.0.0', usage: 'key group id [id ...]' },
-    summary: 'Says that entries are done: they are pending no longer',
-    course: acknowledge,
-  },
   {
     ...{ name: 'xpending', arity: -3, flags: ['readonly'], since: '5.0.0' },
     usage: 'key group [[IDLE min-idle-time] start end count [consumer]]',
@@ -301,21 +313,42 @@ const COURSES: readonly CourseRow[] = [
     usage:
       'key group consumer min-idle-time id [id ...] [IDLE ms] [TIME unix-time-milliseconds] [RETRYCOUNT count] [FORCE] [JUSTID] [LASTID id]',
     summary: 'Hands pending entries to another consumer',
+    delivers: 'upToCount',
     course: claim,
   },
   {
     ...{ name: 'xautoclaim', arity: -6, flags: WRITE, since: '6.2.0' },
     usage: 'key group consumer min-idle-time start [COUNT count] [JUSTID]',
     summary: 'The same for those that have been pending for so long, from a name on',
+    delivers: 'upToCount',
     course: claimOld,
-  },
-  {
-    ...{ name: 'xgroup', arity: -2, flags: ['write', 'denyoom'], keys: [2, 2, 1], since: '5.0.0' },
-    usage:
-      'CREATE key group <id | $> [MKSTREAM] [ENTRIESREAD entries-read] | SETID key group <id | $> [ENTRIESREAD entries-read] | DESTROY key group | CREATECONSUMER key group consumer | DELCONSUMER key group consumer',
-    summary: 'Makes, changes and removes groups and their consumers',
-    course: manage,
   },
 ];
 
-export const GROUP_COMMANDS: readonly Command[] = COURSES.map((row) => courseCommand('stream', row));
+const XGROUP: CourseRow = {
+  name: 'xgroup',
+  arity: -2,
+  flags: ['write', 'denyoom'],
+  keys: [2, 2, 1],
+  since: '5.0.0',
+  usage:
+    'CREATE key group <id | $> [MKSTREAM] [ENTRIESREAD entries-read] | SETID key group <id | $> [ENTRIESREAD entries-read] | DESTROY key group | CREATECONSUMER key group consumer | DELCONSUMER key group consumer',
+  summary: 'Makes, changes and removes groups and their consumers',
+  course: manage,
+};
+
+/** DESTROY and DELCONSUMER acknowledge pending entries until the rest fits one step. `ARGV` is the subcommand, the group and perhaps the consumer. */
+const REMOVAL_IN_STEPS: Removal = {
+  step: `local pending = redis.call('XPENDING', KEYS[1], ARGV[2], '-', '+', ${A_STEP}, unpack(ARGV, 3))
+    if #pending < ${A_STEP} then return redis.call('XGROUP', ARGV[1], KEYS[1], unpack(ARGV, 2)) end
+    for i, entry in ipairs(pending) do pending[i] = entry[1] end
+    return redis.call('XACK', KEYS[1], ARGV[2], unpack(pending))`,
+  isRepeatable: (args) => ['destroy', 'delconsumer'].includes(word(args, 0)),
+  reply: (args, removed) => (word(args, 0) === 'destroy' ? 1 : removed),
+};
+
+export const GROUP_COMMANDS: readonly Command[] = [
+  removingNamed('stream', XACK, 2),
+  ...COURSES.map((row) => courseCommand('stream', row)),
+  removingCommand('stream', XGROUP, REMOVAL_IN_STEPS),
+];

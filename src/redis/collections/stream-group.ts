@@ -1,26 +1,30 @@
 /**
- * A group of consumers of a stream: each entry goes to one of them, and is pending until he acknowledges it. Fields of the group with number N:
+ * A consumer group of a stream: each entry goes to one consumer, and is pending until it is acknowledged. Fields of the group with number N:
  *
- *   'c' N := last name(16) entries read + 1(varint; 0: unknown) next number(varint) consumer*
- *   consumer := number(varint) length(varint) name seen ms(varint) active ms(varint) pending(varint)
- *   'o' N ':'...                                       names of pending entries, in their order (order/ordered.ts)
- *   'i' N ':' name := consumer(varint) delivered ms(varint) deliveries(varint)
+ *   'c' N := last ID(16) entries read + 1(varint; 0: unknown) next consumer number(varint) inline consumer*     (stream-consumers.ts)
+ *   'o' N ':' ...      the pending entries, a sorted order (order/ordered.ts) of ID(16) [delivery]
+ *   'x' N ':' ...      their index by consumer, a sorted order of consumer number(6) ID(16)
+ *   'i' N ':' ID := delivery
+ *   delivery := consumer number(varint) delivered ms(varint) deliveries(varint)
+ *
+ * From cluster version 7 on a pending entry carries its delivery and is in the index. One that was written earlier is a bare ID, has its
+ * delivery in an 'i' field and is not in the index. Both forms can be in one group: an old entry takes the new form when it is delivered
+ * again, and until its last old entry is gone, the entries of a consumer are found by a scan of the group.
  */
 import { ByteReader } from '../../base/byte-reader.js';
 import { ByteWriter } from '../../base/byte-writer.js';
-import { toLatin1 } from '../../base/bytes.js';
+import { bytesEqual, concatBytes, EMPTY_BYTES, toLatin1 } from '../../base/bytes.js';
+import { Ordered, ROOT_NAME } from '../../order/ordered.js';
 import { type CollectionDraft, fieldsWith, type Order, type Steps } from './collection-draft.js';
-import { Ordered } from '../../order/ordered.js';
+import {
+  byName,
+  type Consumer,
+  CONSUMER_KEY_BYTES,
+  consumerKey,
+  consumerNumberIn,
+  Consumers,
+} from './stream-consumers.js';
 import { idBytes, idIn, MAX_ID } from './stream-id.js';
-
-export interface Consumer {
-  readonly number: number;
-  readonly name: Uint8Array;
-  /** When he last asked, and when he last got something; 0: never. */
-  seenMs: number;
-  activeMs: number;
-  pending: number;
-}
 
 export interface Pending {
   readonly id: bigint;
@@ -29,154 +33,251 @@ export interface Pending {
   readonly deliveries: number;
 }
 
+export interface PendingQuery {
+  /** Both bounds are included. */
+  readonly from?: bigint;
+  readonly to?: bigint;
+  readonly count?: number;
+  readonly consumer?: Consumer | undefined;
+  /** Entries that were delivered later are left out. */
+  readonly deliveredByMs?: number;
+}
+
+interface GroupParts {
+  readonly draft: CollectionDraft;
+  readonly number: number;
+  readonly pending: Order;
+  readonly index: Order;
+  readonly consumers: Consumers;
+  /** Whether the cluster version allows the indexed form. */
+  readonly writesIndex: boolean;
+}
+
 const ID_BYTES = 16;
-/** Pending entries that are looked through at a time. */
+/** Pending entries that are read at a time, and changed between two pauses. */
 const STRETCH = 256;
 
 export class Group {
-  /** Of the last entry that was delivered. */
+  /** The ID of the last entry that was delivered. */
   lastId = 0n;
-  /** Undefined: nobody knows. */
+  /** Undefined if it is unknown. */
   entriesRead: number | undefined;
-  readonly consumers: Consumer[] = [];
-  private nextConsumer = 0;
-  private readonly draft: CollectionDraft;
-  private readonly number: number;
-  private readonly order: Order;
+  readonly consumers: Consumers;
+  private readonly parts: GroupParts;
+  private storedState: Uint8Array = EMPTY_BYTES;
+  private changes = 0;
 
-  private constructor(draft: CollectionDraft, number: number, order: Order) {
-    this.draft = draft;
-    this.number = number;
-    this.order = order;
+  private constructor(parts: GroupParts) {
+    this.parts = parts;
+    this.consumers = parts.consumers;
   }
 
-  static *open(draft: CollectionDraft, number: number): Steps<Group> {
-    const order = yield* Ordered.open(fieldsWith(draft, `o${number}:`), { isSorted: true });
-    const group = new Group(draft, number, order);
+  static *open(draft: CollectionDraft, number: number, writesIndex: boolean): Steps<Group> {
+    yield* draft.read([`c${number}`, ...['o', 'x', 'u'].map((order) => `${order}${number}:${toLatin1(ROOT_NAME)}`)]);
+    const pending = yield* Ordered.open(fieldsWith(draft, `o${number}:`), { isSorted: true, keyBytes: ID_BYTES });
+    const index = yield* Ordered.open(fieldsWith(draft, `x${number}:`), { isSorted: true });
+    const consumers = yield* Consumers.open(draft, number, writesIndex);
+    const group = new Group({ draft, number, pending, index, consumers, writesIndex });
     const state = yield* draft.get(group.stateName);
-    if (state !== undefined) group.read(new ByteReader(state));
+    if (state !== undefined) group.decodeState(state);
     return group;
   }
 
   get pendingCount(): number {
-    return this.order.count;
-  }
-
-  find(name: Uint8Array): Consumer | undefined {
-    return this.consumers.find((consumer) => Buffer.compare(consumer.name, name) === 0);
-  }
-
-  /** He is created where there is none. */
-  consumer(name: Uint8Array, nowMs: number): Consumer {
-    const known = this.find(name);
-    if (known !== undefined) return known;
-    const consumer = { number: this.nextConsumer++, name, seenMs: nowMs, activeMs: 0, pending: 0 };
-    this.consumers.push(consumer);
-    return consumer;
+    return this.parts.pending.count;
   }
 
   *pendingOf(id: bigint): Steps<Pending | undefined> {
-    const bytes = yield* this.draft.get(this.nameOf(id));
-    if (bytes === undefined) return undefined;
-    const reader = new ByteReader(bytes);
-    const number = reader.varint();
-    const consumer = this.consumers.find((each) => each.number === number);
-    return consumer && { id, consumer, deliveredMs: reader.varint(), deliveries: reader.varint() };
+    const { element } = yield* this.locate(id);
+    return element && (yield* this.pendingIn(element));
   }
 
-  /** Also one that is pending for another consumer. */
+  /** Makes an entry pending for a consumer, also one that is pending for another. */
   *deliver({ id, consumer, deliveredMs, deliveries }: Pending): Steps<void> {
-    const old = yield* this.pendingOf(id);
-    if (old === undefined) yield* this.order.insert(yield* this.order.placeOf(idBytes(id)), idBytes(id));
-    else old.consumer.pending--;
+    const { draft, pending, index, writesIndex } = this.parts;
+    const { place, element } = yield* this.locate(id);
+    if (element !== undefined) yield* this.removeAt(place, element);
     consumer.pending++;
-    const writer = new ByteWriter(16).varint(consumer.number).varint(deliveredMs).varint(deliveries);
-    this.draft.set(this.nameOf(id), writer.finish());
+    const delivery = new ByteWriter(16).varint(consumer.number).varint(deliveredMs).varint(deliveries).finish();
+    if (writesIndex) {
+      const key = indexKey(consumer, id);
+      yield* pending.insert(place, concatBytes([idBytes(id), delivery]));
+      yield* index.insert(yield* index.placeOf(key), key);
+    } else {
+      yield* pending.insert(place, idBytes(id));
+      draft.set(this.deliveryName(idBytes(id)), delivery);
+    }
+    if (++this.changes % STRETCH === 0) yield;
   }
 
-  /** Names of the first and the last pending entry, of which there is one at least. */
-  *ends(): Steps<[first: bigint, last: bigint]> {
-    const last = this.pendingCount - 1;
-    const [one, other] = [yield* this.order.slice(0, 1), yield* this.order.slice(last, last + 1)];
-    return [idIn(one[0] ?? idBytes(0n)), idIn(other[0] ?? idBytes(0n))];
-  }
-
-  /** It is pending no longer. False: it was not. */
+  /** Removes an entry from the pending ones. Returns false if it was not pending. */
   *settle(id: bigint): Steps<boolean> {
-    const old = yield* this.pendingOf(id);
-    if (old === undefined) return false;
-    old.consumer.pending--;
-    const place = yield* this.order.placeOf(idBytes(id));
-    yield* this.order.remove(place, place + 1);
-    this.draft.delete(this.nameOf(id));
+    const { place, element } = yield* this.locate(id);
+    if (element === undefined) return false;
+    yield* this.removeAt(place, element);
+    if (++this.changes % STRETCH === 0) yield;
     return true;
   }
 
-  /** From one name to another, both included. @param isWanted others are passed over */
-  *pendingFrom(
-    from: bigint,
-    to: bigint = MAX_ID,
+  /** The IDs of the first and the last pending entry, of which there must be one. */
+  *pendingBounds(): Steps<[first: bigint, last: bigint]> {
+    const { pending } = this.parts;
+    const [first = EMPTY_BYTES] = yield* pending.slice(0, 1);
+    const [last = EMPTY_BYTES] = yield* pending.slice(pending.count - 1, pending.count);
+    return [idIn(first), idIn(last)];
+  }
+
+  /** The consumers that have pending entries, sorted by name. */
+  *busyConsumers(): Steps<Consumer[]> {
+    const { pending, index } = this.parts;
+    if (index.count < pending.count) return (yield* this.consumers.all()).filter((each) => each.pending > 0);
+    const busy: Consumer[] = [];
+    for (let place = 0; place < index.count;) {
+      const [key = EMPTY_BYTES] = yield* index.slice(place, place + 1);
+      const number = consumerNumberIn(key);
+      busy.push(yield* this.consumers.withNumber(number));
+      place = yield* index.placeOf(consumerKey(number + 1));
+    }
+    return busy.sort(byName);
+  }
+
+  /** The pending entries that match, in the order of their IDs. */
+  *findPending({
+    from = 0n,
+    to = MAX_ID,
     count = Infinity,
-    isWanted: (pending: Pending) => boolean = () => true,
-  ): Steps<Pending[]> {
+    consumer,
+    deliveredByMs = Infinity,
+  }: PendingQuery = {}): Steps<Pending[]> {
+    const { draft, pending, index } = this.parts;
+    const indexEnd = consumer && (yield* this.completeIndexEnd(consumer));
+    const usesIndex = consumer !== undefined && indexEnd !== undefined;
+    const end = indexEnd ?? pending.count;
     const found: Pending[] = [];
-    for (let place = yield* this.order.placeOf(idBytes(from)); place < this.pendingCount; place += STRETCH) {
-      const ids = (yield* this.order.slice(place, place + STRETCH)).map(idIn);
-      yield* this.draft.read(ids.map((id) => this.nameOf(id)));
-      for (const id of ids) {
-        if (id > to || found.length >= count) return found;
-        const pending = yield* this.pendingOf(id);
-        if (pending !== undefined && isWanted(pending)) found.push(pending);
+    let place = yield* usesIndex ? index.placeOf(indexKey(consumer, from)) : pending.placeOf(idBytes(from));
+    // The first stretch is no longer than the result, which is enough unless a filter drops entries.
+    for (
+      let length = Math.min(count, STRETCH);
+      place < end && found.length < count;
+      place += length, length = STRETCH
+    ) {
+      const behind = Math.min(end, place + length);
+      const elements = yield* usesIndex ? this.indexedElements(place, behind) : pending.slice(place, behind);
+      yield* draft.read(elements.filter(isBareId).map((element) => this.deliveryName(element)));
+      for (const element of elements) {
+        const [number, deliveredMs, deliveries] = yield* this.deliveryOf(element);
+        if (to < MAX_ID && idIn(element) > to) return found;
+        if (deliveredMs > deliveredByMs || (consumer !== undefined && consumer.number !== number)) continue;
+        found.push({ id: idIn(element), consumer: yield* this.consumers.withNumber(number), deliveredMs, deliveries });
+        if (found.length === count) return found;
       }
     }
     return found;
   }
 
-  /** What was pending for him is forgotten. Returns how many that are. */
+  /** Removes a consumer with its pending entries, and returns their number. */
   *removeConsumer(consumer: Consumer): Steps<number> {
-    const all = yield* this.pendingFrom(0n, MAX_ID, Infinity, (pending) => pending.consumer === consumer);
-    for (const { id } of all) yield* this.settle(id);
-    this.consumers.splice(this.consumers.indexOf(consumer), 1);
-    return all.length;
+    const own = yield* this.findPending({ consumer });
+    for (const { id } of own) yield* this.settle(id);
+    yield* this.consumers.remove(consumer);
+    return own.length;
   }
 
+  /** Deletes all fields. The object is not used afterwards. */
   *clear(): Steps<void> {
-    for (const element of yield* this.order.remove(0, this.pendingCount)) this.draft.delete(this.nameOf(idIn(element)));
-    this.order.save();
-    this.draft.delete(this.stateName);
+    const { draft, pending, index } = this.parts;
+    if (index.count === pending.count) yield* pending.discard(0, pending.count);
+    for (const element of yield* pending.remove(0, pending.count)) {
+      if (isBareId(element)) draft.delete(this.deliveryName(element));
+    }
+    yield* index.discard(0, index.count);
+    yield* this.consumers.clear();
+    pending.save();
+    index.save();
+    draft.delete(this.stateName);
   }
 
-  /** To the draft of the stream, which is saved afterwards. */
+  /** Writes the changes to the draft of the stream, which is saved afterwards. */
   save(): void {
-    const { lastId, entriesRead, nextConsumer, consumers } = this;
-    const read = entriesRead === undefined ? 0 : entriesRead + 1;
-    const writer = new ByteWriter().raw(idBytes(lastId)).varint(read).varint(nextConsumer);
-    for (const { number, name, seenMs, activeMs, pending } of consumers) {
-      writer.varint(number).lengthAndBytes(name).varint(seenMs).varint(activeMs).varint(pending);
+    const { draft, pending, index } = this.parts;
+    const writer = new ByteWriter().raw(idBytes(this.lastId)).varint((this.entriesRead ?? -1) + 1);
+    this.consumers.save(writer);
+    const state = writer.finish();
+    if (!bytesEqual(state, this.storedState)) draft.set(this.stateName, state);
+    this.storedState = state;
+    pending.save();
+    index.save();
+  }
+
+  /** Where the entries of a consumer end in the index; undefined if some of them are not in it. */
+  private *completeIndexEnd({ number, pending }: Consumer): Steps<number | undefined> {
+    const { index } = this.parts;
+    const end = yield* index.placeOf(consumerKey(number + 1));
+    return end - (yield* index.placeOf(consumerKey(number))) === pending ? end : undefined;
+  }
+
+  /** The pending entries that a range of the index refers to. */
+  private *indexedElements(from: number, to: number): Steps<Uint8Array[]> {
+    const elements: Uint8Array[] = [];
+    for (const key of yield* this.parts.index.slice(from, to)) {
+      const { element } = yield* this.locate(idIn(key.subarray(CONSUMER_KEY_BYTES)));
+      if (element !== undefined) elements.push(element);
     }
-    this.draft.set(this.stateName, writer.finish());
-    this.order.save();
+    return elements;
+  }
+
+  /** The place that an ID has or would have among the pending entries, and its element if it is pending. */
+  private *locate(id: bigint): Steps<{ readonly place: number; readonly element: Uint8Array | undefined }> {
+    const { pending } = this.parts;
+    const place = yield* pending.placeOf(idBytes(id));
+    const [element] = yield* pending.slice(place, place + 1);
+    return { place, element: element !== undefined && idIn(element) === id ? element : undefined };
+  }
+
+  private *removeAt(place: number, element: Uint8Array): Steps<void> {
+    const { draft, pending, index } = this.parts;
+    const { id, consumer } = yield* this.pendingIn(element);
+    consumer.pending--;
+    if (isBareId(element)) draft.delete(this.deliveryName(element));
+    else {
+      const indexPlace = yield* index.placeOf(indexKey(consumer, id));
+      yield* index.discard(indexPlace, indexPlace + 1);
+    }
+    yield* pending.discard(place, place + 1);
+  }
+
+  private *pendingIn(element: Uint8Array): Steps<Pending> {
+    const [number, deliveredMs, deliveries] = yield* this.deliveryOf(element);
+    return { id: idIn(element), consumer: yield* this.consumers.withNumber(number), deliveredMs, deliveries };
+  }
+
+  private *deliveryOf(element: Uint8Array): Steps<[consumer: number, deliveredMs: number, deliveries: number]> {
+    const { draft } = this.parts;
+    const bytes = isBareId(element) ? yield* draft.get(this.deliveryName(element)) : element.subarray(ID_BYTES);
+    const reader = new ByteReader(bytes ?? EMPTY_BYTES);
+    return [reader.varint(), reader.varint(), reader.varint()];
   }
 
   private get stateName(): string {
-    return `c${this.number}`;
+    return `c${this.parts.number}`;
   }
 
-  private nameOf(id: bigint): string {
-    return `i${this.number}:${toLatin1(idBytes(id))}`;
+  private deliveryName(id: Uint8Array): string {
+    return `i${this.parts.number}:${toLatin1(id)}`;
   }
 
-  private read(reader: ByteReader): void {
+  private decodeState(state: Uint8Array): void {
+    const reader = new ByteReader(state);
+    this.storedState = state;
     this.lastId = idIn(reader.raw(ID_BYTES));
     const read = reader.varint();
     this.entriesRead = read === 0 ? undefined : read - 1;
-    this.nextConsumer = reader.varint();
-    while (reader.remaining > 0) {
-      const [number, name] = [reader.varint(), reader.lengthAndBytes()];
-      this.consumers.push({
-        ...{ number, name },
-        ...{ seenMs: reader.varint(), activeMs: reader.varint(), pending: reader.varint() },
-      });
-    }
+    this.consumers.decodeInline(reader);
   }
+}
+
+const isBareId = (element: Uint8Array): boolean => element.length === ID_BYTES;
+
+function indexKey({ number }: Consumer, id: bigint): Uint8Array {
+  return concatBytes([consumerKey(number), idBytes(id)]);
 }

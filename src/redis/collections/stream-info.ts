@@ -6,8 +6,9 @@ import { courseCommand } from './collection-command.js';
 import type { Steps } from './collection-draft.js';
 import { Stream } from './stream.js';
 import { entryReply } from './stream-commands.js';
-import type { Consumer, Group } from './stream-group.js';
-import { byName, lagOf } from './stream-group-commands.js';
+import type { Consumer } from './stream-consumers.js';
+import type { Group } from './stream-group.js';
+import { lagOf } from './stream-group-commands.js';
 import { idText, MAX_ID } from './stream-id.js';
 
 const map = (entries: Readonly<Record<string, Reply>>): Reply => ({ type: 'map', entries: Object.entries(entries) });
@@ -26,7 +27,7 @@ function* groupsOf(stream: Stream): Steps<readonly (readonly [name: Uint8Array, 
 function* describeGroup(stream: Stream, name: Uint8Array, group: Group): Steps<Reply> {
   return map({
     name,
-    consumers: group.consumers.length,
+    consumers: group.consumers.count,
     pending: group.pendingCount,
     'last-delivered-id': idText(group.lastId),
     'entries-read': group.entriesRead ?? null,
@@ -70,10 +71,10 @@ function* describeFully(stream: Stream, count: number): Steps<Reply> {
   const entries = (yield* stream.range(0n, MAX_ID, count)).map(entryReply);
   const groups: Reply[] = [];
   for (const [name, group] of yield* groupsOf(stream)) {
-    const pending = yield* group.pendingFrom(0n, MAX_ID, count);
+    const pending = yield* group.findPending({ count });
     const consumers: Reply[] = [];
-    for (const consumer of [...group.consumers].sort(byName)) {
-      const own = yield* group.pendingFrom(0n, MAX_ID, count, (one) => one.consumer === consumer);
+    for (const consumer of yield* group.consumers.all()) {
+      const own = yield* group.findPending({ count, consumer });
       consumers.push(
         map({
           ...{ name: consumer.name, 'seen-time': consumer.seenMs, 'active-time': consumer.activeMs || -1 },
@@ -115,7 +116,7 @@ function* look(args: readonly Buffer[]): Course {
   if (subcommand === 'consumers') {
     const name = arg(args, 2);
     const group = yield* stream.group(name);
-    if (group !== undefined) return [...group.consumers].sort(byName).map(describeConsumer);
+    if (group !== undefined) return (yield* group.consumers.all()).map(describeConsumer);
     throw new CommandError(
       `NOGROUP No such consumer group '${name.toString()}' for key name '${arg(args, 1).toString()}'`,
     );

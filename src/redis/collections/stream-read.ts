@@ -1,16 +1,19 @@
 /** XREAD and XREADGROUP: what is new in streams, for which clients may wait. */
+import { LIMITS } from '../../base/limits.js';
 import { nameOf } from '../../store/databases.js';
 import { valuesIn } from '../../store/hashes/hash-answers.js';
 import { arg, type Command, CommandError, integer, NO_KEYS, syntaxError, word } from '../command.js';
-import type { Course } from '../plan.js';
+import { mapPaced } from '../pacing.js';
+import type { Course, CourseContext } from '../plan.js';
 import type { RedisClient } from '../redis-client.js';
 import { errorReply, type Reply } from '../replies.js';
 import { takeOrWait } from './blocking-command.js';
 import { type CourseRow, courseCommand, runCourse } from './collection-command.js';
 import type { Steps } from './collection-draft.js';
-import { lastIdIn, STATE_NAME, Stream } from './stream.js';
+import { entryBytes, lastIdIn, STATE_NAME, Stream } from './stream.js';
 import { entryReply } from './stream-commands.js';
-import type { Consumer, Group } from './stream-group.js';
+import type { Consumer } from './stream-consumers.js';
+import type { Group } from './stream-group.js';
 import { idText, MAX_ID, readId } from './stream-id.js';
 
 interface Reading {
@@ -91,7 +94,7 @@ const told = (found: readonly (readonly [Buffer, Reply])[]): Reply => {
   return { type: 'map', entries: found.map(([key, entries]) => [nameOf(key), entries]), isNested: true };
 };
 
-function* read(args: readonly Buffer[]): Course {
+function* read(args: readonly Buffer[], { quota }: CourseContext): Course {
   const { keys, ids, count } = readingIn('xread', args);
   ids.forEach((id) => checkId(id.toString('latin1'), false));
   const found: (readonly [Buffer, Reply])[] = [];
@@ -99,8 +102,10 @@ function* read(args: readonly Buffer[]): Course {
     const id = arg(ids, i);
     const stream = yield* Stream.open(key);
     const after = id.toString('latin1') === '$' ? stream.lastId : readId(id);
-    const entries = stream.isThere && after < MAX_ID ? yield* stream.range(after + 1n, MAX_ID, count) : [];
-    if (entries.length > 0) found.push([key, entries.map(entryReply)]);
+    const available = after < MAX_ID ? stream.length - (yield* stream.placeOf(after + 1n)) : 0;
+    if (available === 0) continue;
+    const entries = yield* stream.range(after + 1n, MAX_ID, quota.grant(Math.min(count, available)));
+    found.push([key, yield* mapPaced(entries, entryReply)]);
   }
   return told(found);
 }
@@ -111,12 +116,15 @@ interface ReadStream {
 }
 
 /** All of them, before anything is handed out. A key may be named twice. */
-function* openAll({ keys, ids, group: names }: Reading): Steps<ReadonlyMap<string, ReadStream>> {
+function* openAll(
+  { keys, ids, group: names }: Reading,
+  context: CourseContext,
+): Steps<ReadonlyMap<string, ReadStream>> {
   const name = names?.[0] ?? Buffer.alloc(0);
   const all = new Map<string, ReadStream>();
   for (const [i, key] of keys.entries()) {
     const text = key.toString('latin1');
-    const stream = all.get(text)?.stream ?? (yield* Stream.open(key));
+    const stream = all.get(text)?.stream ?? (yield* Stream.open(key, context));
     const group = all.get(text)?.group ?? (yield* stream.group(name));
     if (group === undefined) {
       const pair = `No such key '${Buffer.from(nameOf(key)).toString()}' or consumer group '${name.toString()}'`;
@@ -128,48 +136,51 @@ function* openAll({ keys, ids, group: names }: Reading): Steps<ReadonlyMap<strin
   return all;
 }
 
-function* readOfGroup(args: readonly Buffer[]): Course {
+function* readOfGroup(args: readonly Buffer[], context: CourseContext): Course {
   const reading = readingIn('xreadgroup', args);
   const consumerName = reading.group?.[1] ?? Buffer.alloc(0);
-  const all = yield* openAll(reading);
+  const all = yield* openAll(reading, context);
   const found: (readonly [Buffer, Reply])[] = [];
+  const count = Math.min(reading.count, LIMITS.maxGroupReadEntries);
+  const maxBytes = LIMITS.maxGroupReadBytes / reading.keys.length;
   for (const [i, key] of reading.keys.entries()) {
     const opened = all.get(key.toString('latin1'));
     if (opened === undefined) continue;
     const { stream, group } = opened;
     const nowMs = Date.now();
-    const isKnown = group.find(consumerName) !== undefined;
-    const consumer = group.consumer(consumerName, nowMs);
+    const consumer = yield* group.consumers.findOrCreate(consumerName, nowMs);
+    const delivery = { consumer, nowMs, count, maxBytes, quota: context.quota };
     const id = arg(reading.ids, i);
     const isNew = id.toString('latin1') === '>';
     const entries = isNew
-      ? yield* deliverNew(stream, group, { ...reading, consumer, nowMs })
-      : yield* repeat(stream, group, { ...reading, consumer, nowMs, after: readId(id) });
+      ? yield* deliverNew(stream, group, delivery, reading.isSettled)
+      : yield* repeat(stream, group, delivery, readId(id));
     // Who waits asks again and again: only what changes is written.
-    if (entries.length > 0 || !isKnown) {
-      consumer.seenMs = nowMs;
-      if (entries.length > 0) consumer.activeMs = nowMs;
-      group.save();
-      yield* stream.save();
-    }
+    if (entries.length > 0) [consumer.seenMs, consumer.activeMs] = [nowMs, nowMs];
+    group.save();
+    yield* stream.save();
     if (entries.length > 0 || !isNew) found.push([key, entries]);
   }
   return told(found);
 }
 
-interface Delivery {
+interface Delivery extends Pick<CourseContext, 'quota'> {
   readonly consumer: Consumer;
   readonly nowMs: number;
+  /** Both are upper bounds: the consumer gets the rest with its next read. */
   readonly count: number;
+  readonly maxBytes: number;
 }
 
 function* deliverNew(
   stream: Stream,
   group: Group,
-  { consumer, nowMs, count, isSettled }: Delivery & Pick<Reading, 'isSettled'>,
+  { consumer, nowMs, count, maxBytes, quota }: Delivery,
+  isSettled: boolean,
 ): Steps<Reply[]> {
   if (group.lastId >= stream.lastId) return [];
-  const entries = yield* stream.range(group.lastId + 1n, MAX_ID, count);
+  const first = yield* stream.placeOf(group.lastId + 1n);
+  const entries = yield* stream.entriesAt(first, quota.grant(Math.min(count, stream.length - first)), maxBytes);
   for (const { id } of entries) {
     yield* countRead(stream, group, id);
     if (!isSettled) yield* group.deliver({ id, consumer, deliveredMs: nowMs, deliveries: 1 });
@@ -197,21 +208,24 @@ export function* entriesUpTo(stream: Stream, id: bigint): Steps<number | undefin
   return id < first ? added - length : id === first ? added - length + 1 : undefined;
 }
 
-/** What is pending for him, once more. */
+/** Delivers the consumer's own pending entries again. */
 function* repeat(
   stream: Stream,
   group: Group,
-  { consumer, nowMs, count, after }: Delivery & { readonly after: bigint },
+  { consumer, nowMs, count, maxBytes, quota }: Delivery,
+  after: bigint,
 ): Steps<Reply[]> {
   if (after >= MAX_ID) return [];
-  const pending = yield* group.pendingFrom(after + 1n, MAX_ID, count, (each) => each.consumer === consumer);
-  const entries = yield* stream.find(pending.map(({ id }) => id));
+  const granted = quota.grant(Math.min(count, consumer.pending));
   const replies: Reply[] = [];
-  for (const [i, one] of pending.entries()) {
-    const entry = entries[i];
+  let bytes = 0;
+  for (const one of yield* group.findPending({ from: after + 1n, count: granted, consumer })) {
+    const entry = yield* stream.find(one.id);
     replies.push(entry === undefined ? [idText(one.id), { type: 'no-array' }] : entryReply(entry));
     if (entry === undefined) continue;
     yield* group.deliver({ ...one, deliveredMs: nowMs, deliveries: one.deliveries + 1 });
+    bytes += entryBytes(entry);
+    if (bytes >= maxBytes) break;
   }
   return replies;
 }
@@ -232,7 +246,10 @@ async function withIds({ requests }: RedisClient, args: readonly Buffer[], readi
 function readCommand(row: CourseRow): Command {
   const command: Command = courseCommand('stream', {
     ...row,
-    ...{ keys: NO_KEYS, findKeys: placesOfKeys, goesAlone: true },
+    keys: NO_KEYS,
+    findKeys: placesOfKeys,
+    goesAlone: true,
+    delivers: 'upToCount',
     run: async (client, args) => {
       const reading = readingIn(command.name, args);
       const { waitMs, keys, group } = reading;

@@ -2,15 +2,19 @@
  * A stream: its entries in the order of their names.
  *
  *   element := name(16 bytes) (length(varint) bytes)*             of the order (order/ordered.ts): fields and values
- *   's' := last name(16) last deleted name(16) added(varint)
+ *   's' := last name(16) last deleted name(16) added(varint) [stamp(8)]
  *   'g' := next number(varint) (number(varint) length(varint) name)*         groups (stream-group.ts)
+ *
+ * From cluster version 7 on every change of the entries or counters draws a new random stamp, and a change of groups does not. WATCH
+ * compares it, because consumers must not abort a transaction that watches their stream.
  */
 import { ByteReader } from '../../base/byte-reader.js';
 import { ByteWriter } from '../../base/byte-writer.js';
-import { bytesEqual, ByteSlab, toLatin1 } from '../../base/bytes.js';
+import { bytesEqual, ByteSlab, EMPTY_BYTES, toLatin1 } from '../../base/bytes.js';
 import { type CollectionDraft, openCollection, type Order, type Steps } from './collection-draft.js';
 import { Ordered, ROOT_NAME } from '../../order/ordered.js';
 import { announce, mapPaced } from '../pacing.js';
+import type { CourseContext } from '../plan.js';
 import { Group } from './stream-group.js';
 import { idBytes, idIn, MAX_ID } from './stream-id.js';
 
@@ -24,11 +28,21 @@ const STATE = 's';
 export const STATE_NAME = Buffer.from(STATE);
 const GROUPS = 'g';
 const ID_BYTES = 16;
+const STAMP_BYTES = 8;
 /** For what lasts as long as a command. */
 const SLAB = new ByteSlab();
 
 /** The last name that a stream has given, by its state. */
 export const lastIdIn = (state: Uint8Array | null | undefined): bigint => (state ? idIn(state) : 0n);
+
+/** The content stamp in the state of a stream; empty if it has none. Returns a view. */
+export function stampIn(state: Uint8Array): Uint8Array {
+  const reader = new ByteReader(state.subarray(2 * ID_BYTES));
+  reader.varint();
+  return reader.raw(reader.remaining);
+}
+
+export const entryBytes = ({ content }: Entry): number => content.reduce((sum, { length }) => sum + length, ID_BYTES);
 
 export class Stream {
   readonly key: Uint8Array;
@@ -43,6 +57,7 @@ export class Stream {
   readonly order: Order;
   private readonly groupNumbers = new Map<string, number>();
   private nextGroup = 0;
+  private indexesGroups = false;
 
   private constructor(draft: CollectionDraft, order: Order) {
     this.key = draft.key;
@@ -50,8 +65,11 @@ export class Stream {
     this.order = order;
   }
 
-  static open(key: Uint8Array): Steps<Stream> {
-    return openCollection(key, 'stream', Stream.read);
+  /** @param forms what may be written; a command that only reads leaves it out */
+  static *open(key: Uint8Array, forms?: Pick<CourseContext, 'indexesGroups'>): Steps<Stream> {
+    const stream = yield* openCollection(key, 'stream', Stream.read);
+    stream.indexesGroups = forms?.indexesGroups === true;
+    return stream;
   }
 
   private static *read(this: void, draft: CollectionDraft): Steps<Stream> {
@@ -98,15 +116,27 @@ export class Stream {
     return isReversed ? entries.reverse() : entries;
   }
 
-  /** Undefined for those that are not there. */
-  *find(ids: readonly bigint[]): Steps<(Entry | undefined)[]> {
-    const found: (Entry | undefined)[] = [];
-    for (const id of ids) {
-      const place = yield* this.placeOf(id);
-      const [element] = yield* this.order.slice(place, place + 1);
-      found.push(element !== undefined && idIn(element) === id ? entryIn(element) : undefined);
+  /** Up to `count` entries from a position on. It stops with the entry that reaches `maxBytes`, so it returns at least one if there is one. */
+  *entriesAt(from: number, count: number, maxBytes: number): Steps<Entry[]> {
+    const entries: Entry[] = [];
+    const end = Math.min(from + count, this.length);
+    for (let place = from, bytes = 0; place < end;) {
+      const { page, first } = yield* this.order.pageAt(place);
+      for (; place < end && place - first < page.length; place++) {
+        const element = page.element(place - first);
+        entries.push(entryIn(element));
+        bytes += element.length;
+        if (bytes >= maxBytes) return entries;
+      }
     }
-    return found;
+    return entries;
+  }
+
+  /** Returns undefined if there is no such entry. */
+  *find(id: bigint): Steps<Entry | undefined> {
+    const place = yield* this.placeOf(id);
+    const [element] = yield* this.order.slice(place, place + 1);
+    return element !== undefined && idIn(element) === id ? entryIn(element) : undefined;
   }
 
   /** How many have a lower name. */
@@ -134,14 +164,14 @@ export class Stream {
 
   *group(name: Uint8Array): Steps<Group | undefined> {
     const number = this.groupNumbers.get(toLatin1(name));
-    return number === undefined ? undefined : yield* Group.open(this.draft, number);
+    return number === undefined ? undefined : yield* Group.open(this.draft, number, this.indexesGroups);
   }
 
   *createGroup(name: Uint8Array): Steps<Group> {
     const number = this.nextGroup++;
     this.groupNumbers.set(toLatin1(name), number);
     this.writeGroups();
-    return yield* Group.open(this.draft, number);
+    return yield* Group.open(this.draft, number, this.indexesGroups);
   }
 
   *removeGroup(name: Uint8Array): Steps<boolean> {
@@ -155,13 +185,15 @@ export class Stream {
 
   *save(): Steps<void> {
     const { lastId, deletedId, added } = this;
-    const state = new ByteWriter(SLAB.take(3 * ID_BYTES))
-      .raw(idBytes(lastId))
-      .raw(idBytes(deletedId))
-      .varint(added)
-      .written();
-    const old = yield* this.draft.get(STATE);
-    if (old === undefined || !bytesEqual(old, state)) this.draft.set(STATE, state);
+    const state = new ByteWriter(SLAB.take(4 * ID_BYTES)).raw(idBytes(lastId)).raw(idBytes(deletedId)).varint(added);
+    const old = (yield* this.draft.get(STATE)) ?? EMPTY_BYTES;
+    const hasSameCounters = bytesEqual(old.subarray(0, state.length), state.written());
+    const stampBytes = this.indexesGroups ? STAMP_BYTES : 0;
+    const hasStamp = old.length > state.length;
+    if (!hasSameCounters || (hasStamp ? !this.order.isSaved : stampBytes > 0)) {
+      for (let i = 0; i < stampBytes; i++) state.uint8(Math.floor(Math.random() * 256));
+      this.draft.set(STATE, state.written());
+    }
     this.isThere = true;
     this.order.save();
     yield* this.draft.save();

@@ -5,7 +5,7 @@
 import type { EventClass, KeyEvent } from '../../store/requests.js';
 import { type Command, word } from '../command.js';
 import { keysAmong } from '../keys-among.js';
-import type { Reply } from '../replies.js';
+import { isList, type Reply } from '../replies.js';
 
 /** A command, and the keys as they are around it. */
 export interface Deed {
@@ -93,15 +93,23 @@ const counts =
   (reply) =>
     reply === 0 ? [] : event('t', name(deed), key);
 
+/** How many consumers a group has, by the reply of XINFO GROUPS, which does not have to read them. */
+function consumersOf(groups: Reply | undefined, name: Buffer | undefined): number {
+  for (const group of groups !== undefined && isList(groups) ? groups : []) {
+    if (typeof group !== 'object' || group === null || !('type' in group) || group.type !== 'map') continue;
+    const facts = new Map(group.entries);
+    const [ownName, consumers] = [facts.get('name'), facts.get('consumers')];
+    if (ownName instanceof Uint8Array && name?.equals(ownName) === true) return Number(consumers);
+  }
+  return 0;
+}
+
 /** Makes or removes a consumer of the group whose name is at `place` among its words. */
 const ofConsumers =
   (place: (args: readonly Buffer[]) => number): Witness =>
   ({ read, args }, keys) => {
-    const group = args.slice(place(args)).slice(0, 1);
-    const count = (key: Buffer): number => {
-      const consumers = read('xinfo', Buffer.from('consumers'), key, ...group);
-      return Array.isArray(consumers) ? consumers.length : 0;
-    };
+    const group = args[place(args)];
+    const count = (key: Buffer): number => consumersOf(read('xinfo', Buffer.from('groups'), key), group);
     const before = keys.map(count);
     return () =>
       keys.flatMap((key, i) => {

@@ -1,5 +1,4 @@
 /** The commands of a transaction, one after the other on a copy of their keys. */
-import { MalformedBytes } from '../../base/byte-reader.js';
 import { EMPTY_BYTES } from '../../base/bytes.js';
 import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
@@ -12,50 +11,58 @@ import { type Protocol, type Reply, replyBytes, type ReplySink, writeReply } fro
 import { commandInTurns, commandWithin, type CommandsWithin, readWithin } from './commands-within.js';
 import { type CommandList, encodeReplies } from './program.js';
 
+/** What an answer takes beside its replies, at most. */
+const ANSWER_OVERHEAD_BYTES = 64 * 1024;
+const COMMANDS_A_SLICE = 64;
+
 export function runCommands(within: CommandsWithin, list: CommandList, watch?: KeyWatch): ScriptAnswer {
-  const { watched, commands, protocol, yields = [] } = list;
-  const { draft } = within;
   try {
-    if (!watched.every((seen) => draft.isUnchanged(seen)) || isSpokenFor(within, yields, watch)) {
-      return { told: encodeReplies('changed'), isStopped: false };
-    }
+    if (isOutdated(within, list, watch)) return { told: encodeReplies('changed'), isStopped: false };
     let left: number = LIMITS.maxTransactionBytes;
     const replies: Uint8Array[] = [];
-    for (const words of commands) {
-      const reply = commandWithin(
-        within,
-        words.map((word) => Buffer.from(word)),
-      );
+    for (const words of list.commands) {
+      const reply = commandWithin(within, buffersOf(words));
       left -= replyBytes(reply);
       if (left < 0) return tooLarge();
-      replies.push(written(reply, protocol));
+      replies.push(written(reply, list.protocol));
     }
-    return { told: encodeReplies(replies), isStopped: false };
+    return answerOf(replies, LIMITS.maxForwardedBytes - ANSWER_OVERHEAD_BYTES);
   } catch (error) {
     if (error instanceof DcacheError && error.code === 'VALUE_TOO_LARGE') return tooLarge();
     throw error;
   }
 }
 
-/** The same of one command that goes through much of a collection, in several turns. */
-export function* runCommandInTurns(within: CommandsWithin, list: CommandList, watch?: KeyWatch): Paced<ScriptAnswer> {
-  const { watched, commands, protocol, yields = [] } = list;
-  const [words] = commands;
-  if (words === undefined || commands.length > 1 || watched.length > 0)
-    throw new MalformedBytes('one command runs in turns');
+/** The same in time slices. The replies of consumer commands are bounded by the delivery quota instead. */
+export function* runCommandsInTurns(within: CommandsWithin, list: CommandList, watch?: KeyWatch): Paced<ScriptAnswer> {
   try {
-    if (isSpokenFor(within, yields, watch)) return { told: encodeReplies('changed'), isStopped: false };
-    const reply = yield* commandInTurns(
-      within,
-      words.map((word) => Buffer.from(word)),
-    );
-    if (replyBytes(reply) > LIMITS.maxTransactionBytes) return tooLarge();
-    const told = encodeReplies([written(yield* writtenInPieces(reply, protocol), protocol)]);
-    return { told, events: within.events ?? [], isStopped: false };
+    if (isOutdated(within, list, watch)) return { told: encodeReplies('changed'), isStopped: false };
+    let bytes = 0;
+    const replies: Uint8Array[] = [];
+    for (const words of list.commands) {
+      const reply = yield* commandInTurns(within, buffersOf(words));
+      bytes += replyBytes(reply);
+      if (bytes > LIMITS.maxTransactionBytes + within.quota.bytes) return tooLarge();
+      replies.push(written(yield* writtenInPieces(reply, list.protocol), list.protocol));
+      if (replies.length % COMMANDS_A_SLICE === 0) yield;
+    }
+    return { ...answerOf(replies, LIMITS.maxValueBytes), events: within.events ?? [] };
   } catch (error) {
     if (error instanceof DcacheError && error.code === 'VALUE_TOO_LARGE') return tooLarge();
     throw error;
   }
+}
+
+const buffersOf = (words: readonly Uint8Array[]): Buffer[] => words.map((word) => Buffer.from(word));
+
+function isOutdated(within: CommandsWithin, { watched, yields = [] }: CommandList, watch?: KeyWatch): boolean {
+  return !watched.every((seen) => within.draft.isUnchanged(seen)) || isSpokenFor(within, yields, watch);
+}
+
+/** @param maxBytes what the link to the asking node carries */
+function answerOf(replies: readonly Uint8Array[], maxBytes: number): ScriptAnswer {
+  const told = encodeReplies(replies);
+  return told.length > maxBytes ? tooLarge() : { told, isStopped: false };
 }
 
 /** Whether the first of those keys that has elements has none beyond one for each client who waits for it. */

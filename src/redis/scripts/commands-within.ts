@@ -19,13 +19,15 @@ import { eventsOf } from '../../store/watch/key-events.js';
 import { whyAbsent } from '../absent-commands.js';
 import { arg, type Command, CommandError, waysTogether } from '../command.js';
 import { databaseNumber, NOT_YET } from '../database-number.js';
+import type { DeliveryQuota } from '../delivery-quota.js';
 import { inDatabase } from '../keys-among.js';
 import { failureReply } from '../outcomes.js';
 import type { Paced } from '../pacing.js';
-import { type Course, goThrough, goThroughPaced, type Plan, tellReplies } from '../plan.js';
-import { OK, type Reply } from '../replies.js';
+import { type Course, type CourseContext, goThrough, goThroughPaced, type Plan, tellReplies } from '../plan.js';
+import { OK, type Reply, replyBytes } from '../replies.js';
 import { witness } from './command-events.js';
 import type { KeyLists } from './key-lists.js';
+import type { OnWrite } from './memory-claim.js';
 import { type ScriptScope, textOf } from './program.js';
 import type { PublishedMessage } from './published.js';
 
@@ -37,7 +39,9 @@ interface WiderScope extends Pick<ScriptScope, 'isCluster' | 'prefixes'> {
   readonly lists: () => KeyLists;
 }
 
-export interface CommandsWithin {
+export interface CommandsWithin extends CourseContext {
+  readonly quota: DeliveryQuota;
+  readonly onWrite: OnWrite;
   /** By their names in lower case. */
   readonly table: ReadonlyMap<string, Command>;
   readonly draft: DraftStore;
@@ -74,7 +78,8 @@ export function commandWithin(within: CommandsWithin, all: readonly Buffer[]): R
     if (name === 'publish' || name === 'spublish') return publish(within, name, words);
     const args = inDatabase(within.scope?.database ?? 0, command, words);
     if (command.plan !== undefined) return carryOut(within, command.plan(args));
-    if (command.course !== undefined) return follow(within, command, args, command.course(args));
+    if (command.course !== undefined)
+      return delivered(within, command, follow(within, command, args, command.course(args, within)));
     if (name === 'keys' && within.scope !== undefined) {
       const asked = { database: within.scope.database, pattern: arg(words, 0) };
       return within.scope.lists().find(asked, (names) => within.onBytes?.(0, names));
@@ -93,14 +98,20 @@ export function* commandInTurns(within: CommandsWithin, all: readonly Buffer[]):
     if (command.plan !== undefined || command.course === undefined) return commandWithin(within, all);
     const args = inDatabase(within.scope?.database ?? 0, command, all.slice(1));
     const { carryOut: ask, onReply } = witnessed(within, command, args);
-    return onReply(yield* goThroughPaced(command.course(args), ask));
+    return delivered(within, command, onReply(yield* goThroughPaced(command.course(args, within), ask)));
   } catch (error) {
     return failed(within, error);
   }
 }
 
+/** Counts the reply of a consumer command. @throws DeliveryTooLarge */
+function delivered({ quota }: CommandsWithin, { delivers }: Command, reply: Reply): Reply {
+  if (delivers !== undefined) quota.onDelivered(replyBytes(reply));
+  return reply;
+}
+
 /** @throws CommandError */
-function commandOf({ table, isReadOnly }: CommandsWithin, all: readonly Buffer[]): Command {
+function commandOf({ table, isReadOnly, onWrite }: CommandsWithin, all: readonly Buffer[]): Command {
   const name = textOf(all[0] ?? EMPTY_BYTES).toLowerCase();
   const command = table.get(name);
   if (command === undefined) {
@@ -112,8 +123,9 @@ function commandOf({ table, isReadOnly }: CommandsWithin, all: readonly Buffer[]
   if (arity > 0 ? all.length !== arity : all.length < -arity) {
     throw new CommandError('ERR Wrong number of args calling Redis command from script');
   }
-  if (isReadOnly && command.flags.includes('write')) {
-    throw new CommandError('ERR Write commands are not allowed from read-only scripts.');
+  if (command.flags.includes('write')) {
+    if (isReadOnly) throw new CommandError('ERR Write commands are not allowed from read-only scripts.');
+    onWrite(command, all);
   }
   return command;
 }
@@ -193,7 +205,9 @@ function witnessed(within: CommandsWithin, command: Command, args: readonly Buff
 export function readWithin(within: CommandsWithin, name: string, args: readonly Buffer[]): Reply | undefined {
   const { plan, course } = within.table.get(name) ?? {};
   try {
-    return plan ? carryOut(within, plan(args)) : course && goThrough(course(args), (part) => askDeclared(within, part));
+    return plan
+      ? carryOut(within, plan(args))
+      : course && goThrough(course(args, within), (part) => askDeclared(within, part));
   } catch (error) {
     if (error instanceof CommandError || error instanceof DcacheError) return undefined;
     throw error;
@@ -214,8 +228,9 @@ function carryOutOne({ draft, onBytes, refusesLarge }: CommandsWithin, request: 
 }
 
 /** What is too large to be written in the end is refused before it takes long. */
-function checkChange(request: KeyRequest): void {
-  const [bytes, most] = [requestBytes(request), LIMITS.maxTransactionBytes];
+function checkChange(request: Extract<KeyRequest, { readonly type: 'change-hash' }>): void {
+  const bytes = requestBytes(request);
+  const most = request.change.type === 'remove' ? LIMITS.maxHashChangeBytes : LIMITS.maxTransactionBytes;
   if (bytes > most)
     throw new DcacheError('VALUE_TOO_LARGE', `the change has ${bytes} bytes, at most ${most} are allowed`);
 }

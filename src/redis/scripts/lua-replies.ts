@@ -7,7 +7,7 @@ import { doubleText } from '../doubles.js';
 import type { Protocol, Reply } from '../replies.js';
 import { textOf } from './program.js';
 
-/** More than maxTransactionBytes. */
+/** The result of a script is larger than it may be. */
 export class AnswerTooLong extends Error {}
 
 /** So that a table that contains itself ends. */
@@ -19,10 +19,16 @@ const DOUBLE_DIGITS = 17;
 /**
  * What a script has returned, as it is written to the client: Latin-1.
  * @param own the version that the script has chosen: from 3 on, true and false are values of their own
+ * @param maxBytes the bound on its strings, with a few bytes for each value
  * @throws AnswerTooLong
  */
-export function luaReply(value: Value, client: Protocol, own: Protocol): string {
-  let left = LIMITS.maxTransactionBytes;
+export function luaReply(
+  value: Value,
+  client: Protocol,
+  own: Protocol,
+  maxBytes: number = LIMITS.maxTransactionBytes,
+): string {
+  let left = Math.min(maxBytes, LIMITS.maxValueBytes);
   const write = (item: Value, level: number): string => {
     // Before it is written: a table that is there twice in another, and that in the next, soon comes to more than there is memory for.
     left -= typeof item === 'string' ? item.length + LEAST_BYTES : LEAST_BYTES;
@@ -31,7 +37,9 @@ export function luaReply(value: Value, client: Protocol, own: Protocol): string 
       ? bulk(item)
       : written(item, client, own, level, (inner) => write(inner, level + 1));
   };
-  return write(value, 0);
+  const text = write(value, 0);
+  if (text.length > LIMITS.maxValueBytes) throw new AnswerTooLong();
+  return text;
 }
 
 function written(

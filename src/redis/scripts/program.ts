@@ -4,7 +4,7 @@
  */
 import { ByteReader } from '../../base/byte-reader.js';
 import { ByteWriter } from '../../base/byte-writer.js';
-import { EMPTY_BYTES, fromLatin1, toLatin1 } from '../../base/bytes.js';
+import { bytesEqual, EMPTY_BYTES, fromLatin1, toLatin1 } from '../../base/bytes.js';
 import type { SeenKey } from '../../store/requests.js';
 import type { Protocol } from '../replies.js';
 
@@ -159,7 +159,36 @@ export const TOO_MUCH_AT_ONCE = fromLatin1(
 );
 
 /** What a list of commands has come to, in front of the replies. */
-const OUTCOME = { tooLarge: 0, done: 1, changed: 2 } as const;
+const OUTCOME = { tooLarge: 0, done: 1, changed: 2, limitUnused: 4 } as const;
+
+/** Whether a script or a list of commands was stopped for its size, so that another way to run it may succeed. */
+export function isTooMuch(told: Uint8Array): boolean {
+  return told[0] === OUTCOME.tooLarge || bytesEqual(told, TOO_MUCH_AT_ONCE);
+}
+
+/** Precedes a program that has a delivery limit, behind the sign of a long script if there is one. From cluster version 7 on. */
+const LIMIT_SIGN = 130;
+
+export function withDeliveryLimit(program: Uint8Array, limit: number): Uint8Array {
+  return new ByteWriter(program.length + 8).uint8(LIMIT_SIGN).varint(limit).raw(program).finish();
+}
+
+/** The inverse of `withDeliveryLimit`; the limit is Infinity if there is none. Returns a view. @throws MalformedBytes */
+export function splitDeliveryLimit(bytes: Uint8Array): { readonly program: Uint8Array; readonly limit: number } {
+  if (bytes[0] !== LIMIT_SIGN) return { program: bytes, limit: Infinity };
+  const reader = new ByteReader(bytes.subarray(1));
+  return { limit: reader.varint(), program: reader.raw(reader.remaining) };
+}
+
+/** The result of a program whose delivery limit cut no command short. It has no effect, because it would be refused as before. */
+export function encodeLimitUnused(largestDelivery: number): Uint8Array {
+  return new ByteWriter().uint8(OUTCOME.limitUnused).varint(largestDelivery).finish();
+}
+
+/** The inverse of `encodeLimitUnused`; undefined for any other result. */
+export function largestDeliveryIn(told: Uint8Array): number | undefined {
+  return told[0] === OUTCOME.limitUnused ? new ByteReader(told.subarray(1)).varint() : undefined;
+}
 
 /** @param replies as they are written to the client; else why nothing is done */
 export function encodeReplies(replies: readonly Uint8Array[] | 'changed' | 'tooLarge'): Uint8Array {
@@ -175,7 +204,7 @@ export type CommandReplies = readonly Uint8Array[] | 'changed' | 'tooLarge' | { 
 
 export function decodeReplies(told: Uint8Array): CommandReplies {
   const [outcome] = told;
-  if (outcome === OUTCOME.tooLarge) return 'tooLarge';
+  if (isTooMuch(told)) return 'tooLarge';
   if (outcome === OUTCOME.changed) return 'changed';
   if (outcome !== OUTCOME.done) return { refused: told };
   return listIn(new ByteReader(told.subarray(1)), bytesIn);

@@ -8,6 +8,7 @@ import { EMPTY_BYTES } from '../../base/bytes.js';
 import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import { errorFields } from '../../base/log.js';
+import { CONSUMERS_CLUSTER_VERSION, FIRST_CLUSTER_VERSION } from '../../cluster/cluster-version.js';
 import { DraftStore, type ReadKey } from '../../store/draft-store.js';
 import { nameOf } from '../../store/databases.js';
 import { type KeyEvent, type KeyRequest, requestBytes, type Script, type SeenKey } from '../../store/requests.js';
@@ -27,16 +28,27 @@ import { CompileError } from '../../lua/syntax.js';
 import { LuaError, type LuaFunction, LuaTable, type Value } from '../../lua/values.js';
 import { type Command, CommandError, goesOneByOne, runsInTurns } from '../command.js';
 import { PAGE_BYTES } from '../../order/ordered.js';
+import { DeliveryQuota, DeliveryTooLarge } from '../delivery-quota.js';
 import { ITEMS_A_PIECE } from '../pacing.js';
 import { isLarge, type Reply } from '../replies.js';
 import { commandInTurns, commandWithin, type CommandsWithin } from './commands-within.js';
 import { KeyLists } from './key-lists.js';
 import { AnswerTooLong, errorText, luaReply } from './lua-replies.js';
-import { type CommandList, decodeProgram, type Program, textOf, TOO_MUCH_AT_ONCE } from './program.js';
+import {
+  type CommandList,
+  decodeProgram,
+  encodeLimitUnused,
+  type Program,
+  splitDeliveryLimit,
+  textOf,
+  TOO_MUCH_AT_ONCE,
+} from './program.js';
+import { MemoryClaim } from './memory-claim.js';
 import { type BatchedProgram, decodeBatch, encodeAllTold } from './program-batch.js';
 import { type PublishedMessage, withMessages } from './published.js';
-import { runCommandInTurns, runCommands } from './command-list.js';
+import { runCommandsInTurns, runCommands } from './command-list.js';
 import { REDIS_CONSTANTS, redisLibrary, type ScriptHost, type ScriptLog } from './redis-library.js';
+import { shebangFlags } from './shebang.js';
 
 /** Text of scripts that are kept as functions, the ones used last: as functions they take a few hundred times as much. */
 const MOST_COMPILED_BYTES = 256 * 1024;
@@ -56,19 +68,28 @@ const MANY_ITEMS = 200;
 /** What it may take then for each: several times of what BullMQ needs to remove a job. */
 const ITEM_STEPS = 5_000;
 const ITEM_BYTES = 2_048;
+/** A script may copy what its consumer commands hand out so many times. */
+const DELIVERY_COPIES = 4;
 /** A few milliseconds. */
 const STEPS_A_TURN = 100_000;
 const KEYS_A_TURN = 4_096;
 
+const TOO_MUCH: ScriptAnswer = { told: TOO_MUCH_AT_ONCE, isStopped: true };
+
 interface Compiled {
   readonly run: LuaFunction;
-  /** It says so itself. */
-  readonly writesNothing: boolean;
+  /** Undefined if it has no shebang. */
+  readonly flags: readonly string[] | undefined;
 }
 
 export class ScriptRunner implements ScriptEngine {
   /** Who wants to hear of keys at this node. */
   watch: KeyWatch | undefined;
+  /** The version of the cluster as this node knows it, which decides the forms that are written. */
+  clusterVersion: () => number = () => FIRST_CLUSTER_VERSION;
+  /** Those of the request that runs. */
+  private quota = new DeliveryQuota();
+  private claim = new MemoryClaim();
   /** Of the script that runs; undefined while nobody listens. */
   private events: KeyEvent[] | undefined;
   private readonly table: ReadonlyMap<string, Command>;
@@ -120,7 +141,7 @@ export class ScriptRunner implements ScriptEngine {
     const events = this.watch?.wantsEvents === true ? [] : undefined;
     this.events = events;
     this.lists = undefined;
-    const answer = this.unlessWanting(this.answerTo(script, keys));
+    const answer = this.unlessWanting(this.endRequest(this.answerTo(script, keys)));
     return events === undefined ? answer : { ...answer, events };
   }
 
@@ -131,8 +152,28 @@ export class ScriptRunner implements ScriptEngine {
     return told === undefined ? answer : { told, isStopped: true };
   }
 
-  private answerTo({ program, readsOnly }: Script, keys: readonly KeyRequest[]): ScriptAnswer {
+  private endRequest(answer: ScriptAnswer): ScriptAnswer {
+    const { limit, isReached, largest } = this.quota;
+    // A delivery limit that cut nothing short cannot have helped: the sender is told which one might.
+    if (limit !== Infinity && !isReached) return { told: encodeLimitUnused(largest), isStopped: true };
+    return this.claim.mayUseReserve && this.knowsConsumerForms ? { ...answer, mayUseReserve: true } : answer;
+  }
+
+  /** Starts the accounts of a request, and returns its program without the delivery limit. */
+  private beginRequest(bytes: Uint8Array): Uint8Array {
+    const { program, limit } = splitDeliveryLimit(bytes);
+    this.quota = new DeliveryQuota(limit);
+    this.claim = new MemoryClaim();
+    return program;
+  }
+
+  private get knowsConsumerForms(): boolean {
+    return this.clusterVersion() >= CONSUMERS_CLUSTER_VERSION;
+  }
+
+  private answerTo({ program: bytes, readsOnly }: Script, keys: readonly KeyRequest[]): ScriptAnswer {
     try {
+      const program = this.beginRequest(bytes);
       this.left = { steps: this.bounds.steps, bytes: LIMITS.maxScriptMemoryBytes };
       const batch = decodeBatch(program);
       return batch === undefined ? this.runOne({ program, readsOnly }, keys) : this.runAll(batch, readsOnly, keys);
@@ -143,12 +184,12 @@ export class ScriptRunner implements ScriptEngine {
 
   private stoppedBy(error: unknown): ScriptAnswer {
     if (error instanceof MalformedBytes) return stopped(`the script cannot be read: ${error.message}`);
+    const isOversized = error instanceof AnswerTooLong || error instanceof Stopped;
+    if (error instanceof DeliveryTooLarge || (isOversized && this.quota.largest > 0)) return TOO_MUCH;
     if (error instanceof AnswerTooLong)
       return stopped(`the script answers more than ${LIMITS.maxTransactionBytes} bytes`);
     if (error instanceof Stopped) {
-      return this.items >= MANY_ITEMS
-        ? { told: TOO_MUCH_AT_ONCE, isStopped: true }
-        : stopped(`the script takes too much ${error.why} and was stopped`);
+      return this.items >= MANY_ITEMS ? TOO_MUCH : stopped(`the script takes too much ${error.why} and was stopped`);
     }
     if (error instanceof KeyNeeded) throw error;
     if (error instanceof RangeError) return stopped('the script takes too much memory and was stopped');
@@ -159,7 +200,7 @@ export class ScriptRunner implements ScriptEngine {
 
   /** How much of what is stored the script goes through, as far as that is known. */
   private get items(): number {
-    return Math.min(Math.max(this.draft.foundKeys, this.longestReply), LIMITS.maxLongScriptKeys);
+    return Math.min(Math.max(this.draft.foundKeys, this.longestReply, this.quota.largest), LIMITS.maxLongScriptKeys);
   }
 
   beginLong({ script, requests }: ScriptedTransaction, read: ReadKey, nowMs: number, isHere?: BuiltKeys): LongScript {
@@ -167,16 +208,18 @@ export class ScriptRunner implements ScriptEngine {
     const own = new ScriptRunner(this.table, this.log, this.bounds);
     const { draft } = own;
     own.watch = watch;
+    own.clusterVersion = this.clusterVersion;
     own.isLong = true;
     own.begin(read, nowMs, isHere, true);
     own.events = watch?.wantsEvents === true ? [] : undefined;
     draft.keepLittle();
     let effects: ReturnType<LongScript['effects']> = { unchanged: [], requests: [] };
     const turns = (function* (): Generator<undefined, ScriptAnswer> {
-      const answer = own.unlessWanting(yield* own.inTurns(script, requests));
+      const answer = own.unlessWanting(own.endRequest(yield* own.inTurns(script, requests)));
       if (answer.isStopped) return answer;
       effects = { requests: yield* draft.changesInTurns(KEYS_A_TURN), unchanged: draft.dependedOn };
-      return fitsAnEntry(effects) ? answer : stopped('the script changes too many keys');
+      if (fitsAnEntry(effects)) return answer;
+      return own.quota.largest > 1 ? TOO_MUCH : stopped('the script changes too many keys');
     })();
     const hear = (key: Uint8Array | undefined): void =>
       void (long.isOvertaken ||= key === undefined || draft.hasSeen(key));
@@ -196,10 +239,10 @@ export class ScriptRunner implements ScriptEngine {
     let [steps, bytes] = [this.bounds.steps, this.bounds.bytes];
     let reply: string;
     try {
-      const decoded = decodeProgram(program.subarray(1));
+      const decoded = decodeProgram(this.beginRequest(program.subarray(1)));
       if ('commands' in decoded) {
         this.left.bytes = LIMITS.maxValueBytes;
-        return yield* runCommandInTurns(this.withinList(readsOnly, keys, 1), decoded, this.watch);
+        return yield* runCommandsInTurns(this.withinList(readsOnly, keys, 1), decoded, this.watch);
       }
       const source = textOf(decoded.text);
       try {
@@ -208,11 +251,12 @@ export class ScriptRunner implements ScriptEngine {
         let turn = turns.next();
         for (; turn.done !== true; turn = turns.next()) {
           [steps, bytes] = [steps - turn.value.steps, bytes - turn.value.bytes];
-          if (steps + this.items * ITEM_STEPS < 0) throw new Stopped('time');
-          if (bytes + this.items * ITEM_BYTES < 0) throw new Stopped('memory');
+          if (steps + this.items * ITEM_STEPS + this.quota.bytes < 0) throw new Stopped('time');
+          if (bytes + this.items * ITEM_BYTES + DELIVERY_COPIES * this.quota.bytes < 0) throw new Stopped('memory');
           yield;
         }
-        reply = luaReply(turn.value, decoded.protocol, host.protocol);
+        const deliveredBytes = DELIVERY_COPIES * this.quota.bytes + this.quota.largest * FIELD_BYTES;
+        reply = luaReply(turn.value, decoded.protocol, host.protocol, LIMITS.maxTransactionBytes + deliveredBytes);
       } catch (error) {
         reply = this.errorReply(error, source);
       }
@@ -276,14 +320,27 @@ export class ScriptRunner implements ScriptEngine {
 
   /** @param weight of what the commands handle */
   private withinList(isReadOnly: boolean, keys: readonly KeyRequest[], weight: number): CommandsWithin {
-    const { table, draft, nowMs, events } = this;
+    const { table, draft, nowMs, events, quota, knowsConsumerForms: indexesGroups } = this;
     const names = new Set(keys.map(({ key }) => textOf(key)));
     const onBytes = (bytes: number, fields: number): void => {
       this.left.bytes -= weight * (bytes + fields * FIELD_BYTES);
       if (this.left.bytes < 0) throw new DcacheError('VALUE_TOO_LARGE', 'the commands handle too much at a time');
     };
     const onPause = weight > 1 ? (): void => onBytes(0, ITEMS_A_PIECE) : undefined;
-    return { table, draft, keys: names, isReadOnly, refusesLarge: true, nowMs, onBytes, onPause, events };
+    return {
+      table,
+      draft,
+      keys: names,
+      isReadOnly,
+      refusesLarge: true,
+      nowMs,
+      onBytes,
+      onPause,
+      events,
+      quota,
+      indexesGroups,
+      onWrite: this.claim.onListedWrite,
+    };
   }
 
   private replyOf(
@@ -319,7 +376,7 @@ export class ScriptRunner implements ScriptEngine {
     messages: PublishedMessage[],
   ): { readonly run: LuaFunction; readonly host: ScriptHost } {
     const { table, draft, nowMs, interpreter, isHere, events } = this;
-    const { run, writesNothing } = this.functionOf(source);
+    const { run, flags } = this.functionOf(source);
     const declared = keys.slice(0, scope?.declared).map(({ key }) => key);
     const texts = declared.map(textOf);
     const within: CommandsWithin = {
@@ -327,8 +384,11 @@ export class ScriptRunner implements ScriptEngine {
       draft,
       nowMs,
       events,
+      quota: this.quota,
+      onWrite: this.claim.forScript(flags),
+      indexesGroups: this.knowsConsumerForms,
       keys: new Set(texts),
-      isReadOnly: readsOnly || writesNothing,
+      isReadOnly: readsOnly || flags?.includes('no-writes') === true,
       scope: scope && {
         database: scope.database,
         isCluster: scope.isCluster,
@@ -401,7 +461,7 @@ export class ScriptRunner implements ScriptEngine {
     if (source.length > most) {
       throw new CommandError(`ERR the script has ${source.length} bytes, at most ${most} are allowed`);
     }
-    const made = { writesNothing: writesNothing(source), run: this.interpreter.compile(source) };
+    const made = { flags: shebangFlags(source), run: this.interpreter.compile(source) };
     compiled.set(source, made);
     this.sources.set(digestOf(source), source);
     this.compiledBytes += source.length;
@@ -450,33 +510,4 @@ function compileErrorText({ message }: CompileError): string {
 function messageOf(value: Value, { machine }: Interpreter): string {
   const told = value instanceof LuaTable ? value.get('err') : undefined;
   return typeof told === 'string' ? told : `ERR ${machine.textOf(value)}`;
-}
-
-/** Those of Redis. Only the first changes anything here. */
-const FLAGS = new Set(['no-writes', 'allow-oom', 'allow-stale', 'no-cluster', 'allow-cross-slot-keys']);
-
-/**
- * The first line of a script, where it may say what it is: `#!lua flags=no-writes`.
- *
- * Whether the script says that it writes nothing. @throws CommandError
- */
-function writesNothing(text: string): boolean {
-  if (!text.startsWith('#!')) return false;
-  const [line = ''] = text.split('\n', 1);
-  if (line === text) throw new CommandError('ERR Invalid script shebang');
-  const [engine, ...options] = line.trim().split(/ +/);
-  if (engine !== '#!lua') throw new CommandError(`ERR Unexpected engine in script shebang: ${engine}`);
-  const flags: string[] = [];
-  for (const option of options) {
-    if (!option.startsWith('flags=')) throw new CommandError(`ERR Unknown lua shebang option: ${option}`);
-    flags.push(
-      ...option
-        .slice('flags='.length)
-        .split(',')
-        .filter((flag) => flag !== ''),
-    );
-  }
-  const unknown = flags.find((flag) => !FLAGS.has(flag));
-  if (unknown !== undefined) throw new CommandError(`ERR Unexpected flag in script shebang: ${unknown}`);
-  return flags.includes('no-writes');
 }

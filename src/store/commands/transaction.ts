@@ -23,9 +23,11 @@ import { type Present, wallExpiry } from './write-options.js';
 const KIND = 14;
 /** From cluster version 5 on. */
 const KIND_AT_INDEX = 21;
+/** Precedes one of the other two in a transaction that may use the memory reserve. From cluster version 7 on. */
+const KIND_WITH_RESERVE = 22;
 
 export const transaction = {
-  kinds: [KIND, KIND_AT_INDEX],
+  kinds: [KIND, KIND_AT_INDEX, KIND_WITH_RESERVE],
   check(request) {
     const { unchanged, requests } = request;
     const parts = unchanged.length + requests.length;
@@ -44,7 +46,7 @@ export const transaction = {
   },
   isOfVersion2: () => true,
   /** Refused as a whole, or carried out to its end. */
-  decide(keys, { unchanged, requests: all }) {
+  decide(keys, { unchanged, requests: all, mayUseReserve }) {
     const requests = withoutLastDeletes(all);
     const bytesOf = (key: Uint8Array): number | undefined =>
       keys.find(key) === undefined ? undefined : keys.segments.entry.valueBytes;
@@ -64,7 +66,7 @@ export const transaction = {
     if (cap.isLimited && cap.knowsCollections) {
       // Pages are written anew by a pop as well, and a full store has to let that through.
       const others = requests.filter(({ type }) => type !== 'change-hash');
-      keys.segments.admitGrowth(growth + growthBytes(others, bytesOf));
+      keys.segments.admitGrowth(growth + growthBytes(others, bytesOf), mayUseReserve);
       const ofOthers = recordsBytes(others, bytesOf);
       room.promise(bytes + ofOthers, ofOthers);
     } else if (cap.isLimited) keys.segments.admitGrowth(growthBytes(requests, bytesOf));
@@ -74,8 +76,9 @@ export const transaction = {
     const replies = cap.knowsCollections ? room.asPromised(() => carryOutAll(keys, all)) : carryOutAll(keys, all);
     return { type: 'transaction', replies };
   },
-  encode(writer, { unchanged, requests, script, atIndex, lastDeletes = EMPTY_BYTES }) {
+  encode(writer, { unchanged, requests, script, atIndex, lastDeletes = EMPTY_BYTES, mayUseReserve }) {
     assert(script === undefined, 'what a script has done is logged');
+    if (mayUseReserve === true) writer.uint8(KIND_WITH_RESERVE);
     if (atIndex === undefined) writer.uint8(KIND);
     else writer.uint8(KIND_AT_INDEX).varint(atIndex).lengthAndBytes(lastDeletes);
     writer.varint(unchanged.length);
@@ -87,7 +90,9 @@ export const transaction = {
     writer.varint(requests.length);
     for (const part of requests) keyCommandOf(part).encode(writer, part);
   },
-  decode(reader, kind) {
+  decode(reader, first) {
+    const kind = first === KIND_WITH_RESERVE ? reader.uint8() : first;
+    if (kind !== KIND && kind !== KIND_AT_INDEX) throw new MalformedBytes('only a transaction may use the reserve');
     const atIndex = kind === KIND_AT_INDEX ? reader.varint() : undefined;
     const lastDeletes = kind === KIND_AT_INDEX ? reader.lengthAndBytes() : EMPTY_BYTES;
     const unchanged: SeenKey[] = [];
@@ -101,7 +106,8 @@ export const transaction = {
     for (let left = reader.varint(); left > 0; left--) requests.push(decodePart(reader));
     const key = (requests[0] ?? unchanged[0])?.key;
     if (key === undefined) throw new MalformedBytes('a transaction names a key');
-    const decoded = { type: 'transaction', key, unchanged, requests } as const;
+    const plain = { type: 'transaction', key, unchanged, requests } as const;
+    const decoded = first === KIND_WITH_RESERVE ? ({ ...plain, mayUseReserve: true } as const) : plain;
     return atIndex === undefined ? decoded : { ...decoded, atIndex, ...(lastDeletes.length > 0 && { lastDeletes }) };
   },
 } satisfies WriteCommand<RequestOf<'transaction'>>;
@@ -195,7 +201,7 @@ function recordsBytes(requests: readonly KeyRequest[], bytesOf: (key: Uint8Array
 }
 
 /** By how much all of them make what is stored larger, at most. */
-function growthBytes(requests: readonly KeyRequest[], bytesOf: (key: Uint8Array) => number | undefined): number {
+export function growthBytes(requests: readonly KeyRequest[], bytesOf: (key: Uint8Array) => number | undefined): number {
   let growth = 0;
   for (const { request, before, written } of valueSteps(requests, bytesOf)) {
     if (written === undefined) continue;

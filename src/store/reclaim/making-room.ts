@@ -60,6 +60,17 @@ export class Room {
     this.makeWay(bytes, bytes, 0);
   }
 
+  /** As `admitGrowth`, but where no room can be made, live records may exceed their limit by the reserve for consumers. */
+  admitConsumerGrowth(bytes: number, nowMs: number): void {
+    const { partition, cap } = this.parts;
+    try {
+      this.admitGrowth(bytes, nowMs);
+    } catch (error) {
+      const isFull = error instanceof DcacheError && error.code === 'STORE_FULL';
+      if (!isFull || partition.table.liveBytes + bytes > cap.liveLimitBytes + cap.consumerReserveBytes) throw error;
+    }
+  }
+
   /** @param goesBytes of what never ends by itself, and goes with the write that this is for */
   private makeWay(growth: number, neededBytes: number, goesBytes: number): void {
     const { partition, cap, values } = this.parts;

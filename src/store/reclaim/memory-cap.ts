@@ -11,6 +11,8 @@ import { segmentCharge } from '../segment.js';
 
 /** Live records fill at most this share of what segments may take, the two open ones and the one for moves apart. */
 const MAX_LIVE_SHARE = 0.9;
+/** Consumers may exceed the limit of live records by this share of it, which is less than half of what is left for dead bytes. */
+const CONSUMER_RESERVE_SHARE = 0.04;
 /** Held back, in segments: what the index may grow by before the next segment is opened, less than half of one. */
 const MOVE_RESERVES = 0.5;
 /** And one segment to move to. */
@@ -113,6 +115,11 @@ export class MemoryCap {
   get liveLimitBytes(): number {
     const budget = this.segmentBudget(this.limit);
     return Math.max(0, Math.floor((budget - 3 * this.moveReserve(budget)) * MAX_LIVE_SHARE));
+  }
+
+  /** Bytes by which the writes of consumers may exceed `liveLimitBytes`. Replicas decide by it, so it is a part of the log format. */
+  get consumerReserveBytes(): number {
+    return Math.floor(this.liveLimitBytes * CONSUMER_RESERVE_SHARE);
   }
 
   /** Leaves it to `shared` how much there is, from now on. */

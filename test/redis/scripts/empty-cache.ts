@@ -6,6 +6,7 @@ import { COMMANDS } from '../../../src/redis/command-table.js';
 import type { Protocol } from '../../../src/redis/replies.js';
 import { DcacheError } from '../../../src/base/errors.js';
 import { NULL_LOGGER } from '../../../src/base/log.js';
+import { NEWEST_CLUSTER_VERSION } from '../../../src/cluster/cluster-version.js';
 import type { Bounds } from '../../../src/lua/machine.js';
 import { isWrite, type KeyRequest, type KvReply, type KvRequest } from '../../../src/store/requests.js';
 import {
@@ -62,6 +63,7 @@ export class EmptyCache {
   readonly store: SegmentKvStore;
   readonly engine: ScriptRunner;
   nowMs = 1_000_000;
+  clusterVersion = NEWEST_CLUSTER_VERSION;
   /** That scripts have made which run in turns. */
   pauses = 0;
   /** Whether keys that a script builds lie with those that it declares. */
@@ -74,6 +76,7 @@ export class EmptyCache {
       bounds === undefined
         ? new NodeScripts(NULL_LOGGER, watch).engine
         : new ScriptRunner(COMMANDS, NULL_LOGGER, bounds);
+    this.engine.clusterVersion = () => this.clusterVersion;
   }
 
   /** Runs a script, carries out what has come of it, and returns what it was answered. */

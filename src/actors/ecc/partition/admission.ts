@@ -39,6 +39,8 @@ export class Admission {
   private readonly parts: AdmissionParts;
   /** When a write last had to wait while no member was full. */
   private hopefulAtMs = EVER_MS;
+  /** The net growth that consumers have caused since other writes were last allowed to grow. A new primary starts from 0. */
+  private reserveUsedBytes = 0;
 
   constructor(parts: AdmissionParts) {
     this.parts = parts;
@@ -58,7 +60,8 @@ export class Admission {
     const { primary } = this.parts;
     const { memory } = primary;
     if (memory.allowanceBytes === Infinity && memory.pressure === 'none') return 'now';
-    const cost = costOfWrite(primary.store, request, wallMs);
+    if (memory.pressure === 'none') this.reserveUsedBytes = 0;
+    const cost = this.afterReserve(request, costOfWrite(primary.store, request, wallMs));
     const { bytes } = cost;
     if (this.hasRoomFor(cost)) return 'now';
     if (bytes > this.parts.largestWriteBytes()) {
@@ -81,6 +84,20 @@ export class Admission {
     this.parts.primary.memory.ask(cost.bytes, nowMs);
     this.parts.onWaiting();
     return !this.isFull(sinceMs, nowMs) && !this.isImpatient(cost.bytes, sinceMs, timeoutMs, nowMs);
+  }
+
+  /** A write that may use the reserve has changed the live bytes of the partition by so much. */
+  onConsumerWrite(growthBytes: number): void {
+    if (this.parts.primary.memory.pressure === 'none') return;
+    this.reserveUsedBytes = Math.max(0, this.reserveUsedBytes + growthBytes);
+  }
+
+  /** Growth that fits the reserve for consumers is admitted like a write that does not grow. */
+  private afterReserve(request: KeyWrite, cost: WriteCost): WriteCost {
+    if (request.type !== 'transaction' || request.mayUseReserve !== true) return cost;
+    const { consumerReserveBytes } = this.parts.primary.memory;
+    const fits = this.reserveUsedBytes + (cost.growthBytes ?? 0) <= consumerReserveBytes;
+    return fits ? { bytes: cost.bytes, grows: false } : cost;
   }
 
   private hasRoomFor({ bytes, grows }: WriteCost): boolean {

@@ -190,6 +190,10 @@ export class GeneralWay {
     return verdict === 'now';
   }
 
+  onConsumerWrite(growthBytes: number): void {
+    this.admission.onConsumerWrite(growthBytes);
+  }
+
   /** A write that would cost so much. */
   private waitForRoom(pending: PendingRequest, cost: WriteCost): void {
     this.service.wait(pending, () => {

@@ -23,6 +23,7 @@ interface Way {
   attempt(pending: PendingRequest): void;
   waitToAttempt(pending: PendingRequest): void;
   admits(pending: PendingRequest, write: KeyWrite, nowMs: number): boolean;
+  onConsumerWrite(growthBytes: number): void;
   noteWrite(request: KeyWrite, reply: KvReply, nowMs: number): void;
   newestOf(request: KeyedRequest): number;
 }
@@ -101,7 +102,7 @@ export class PartitionScripts {
       return this.fetchPart(pending, error.part);
     }
     if (answer === undefined) return this.way.waitToAttempt(pending);
-    const { told, events = [], isStopped } = answer;
+    const { told, events = [], isStopped, mayUseReserve } = answer;
     const done: KvReply = { type: 'transaction', replies: [], told };
     if (isStopped) return pending.done(done);
     const { unchanged = scripts.seen, requests = scripts.changes() } = answer;
@@ -111,7 +112,8 @@ export class PartitionScripts {
     if (isLong) decisions.forgetMisses();
     const missing = requests.find((part) => decisions.segmentsNeeded(part).length > 0);
     if (missing !== undefined) return this.fetchPart(pending, missing);
-    const write = { type: 'transaction', key: request.key, unchanged, requests, events } as const;
+    const effects = { type: 'transaction', key: request.key, unchanged, requests, events } as const;
+    const write = mayUseReserve ? { ...effects, mayUseReserve } : effects;
     this.carryOutScript(pending, write, done, nowMs);
   }
 
@@ -119,10 +121,13 @@ export class PartitionScripts {
   private carryOutScript(pending: PendingRequest, write: ScriptedWrite, done: KvReply, nowMs: number): void {
     const { primary, decisions, scheduler } = this.parts;
     if (!this.way.admits(pending, write, nowMs)) return;
+    const { table } = primary.store.partition;
+    const liveBytesBefore = table.liveBytes;
     const { result, index } = this.service.change(() => {
       primary.store.tick(nowMs, 0);
       return decisions.write(this.parts.pack(write));
     }, true);
+    if (write.mayUseReserve === true) this.way.onConsumerWrite(table.liveBytes - liveBytesBefore);
     if (result.type === 'transaction' && result.replies === null) {
       // One of its keys had to go, to make room or since its time was over.
       return scheduler.nextTurn(() => this.way.attempt(pending));

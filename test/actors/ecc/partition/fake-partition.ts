@@ -20,6 +20,7 @@ export class FakePartition implements LedPartition {
     isReleasing: false,
     releasingBytes: 0,
     deniedBytes: 0,
+    consumerReserveBytes: 0,
     isCalledOn: false,
     mayBeCalledOn: false,
     onHelped: (): void => undefined,

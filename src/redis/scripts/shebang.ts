@@ -1,0 +1,27 @@
+/** The first line of a script, in which it may declare flags: `#!lua flags=no-writes`. */
+import { CommandError } from '../command.js';
+
+/** Those of Redis. Only `no-writes` and `allow-oom` change anything here. */
+const FLAGS = new Set(['no-writes', 'allow-oom', 'allow-stale', 'no-cluster', 'allow-cross-slot-keys']);
+
+/** The flags of a script; undefined if it has no shebang. @throws CommandError */
+export function shebangFlags(text: string): readonly string[] | undefined {
+  if (!text.startsWith('#!')) return undefined;
+  const [line = ''] = text.split('\n', 1);
+  if (line === text) throw new CommandError('ERR Invalid script shebang');
+  const [engine, ...options] = line.trim().split(/ +/);
+  if (engine !== '#!lua') throw new CommandError(`ERR Unexpected engine in script shebang: ${engine}`);
+  const flags: string[] = [];
+  for (const option of options) {
+    if (!option.startsWith('flags=')) throw new CommandError(`ERR Unknown lua shebang option: ${option}`);
+    flags.push(
+      ...option
+        .slice('flags='.length)
+        .split(',')
+        .filter((flag) => flag !== ''),
+    );
+  }
+  const unknown = flags.find((flag) => !FLAGS.has(flag));
+  if (unknown !== undefined) throw new CommandError(`ERR Unexpected flag in script shebang: ${unknown}`);
+  return flags;
+}

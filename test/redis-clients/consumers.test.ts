@@ -1,0 +1,96 @@
+/** Consumers on real clusters: a large reply crosses nodes, and a queue drains at the memory limit. */
+import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
+import { UNHURRIED } from '../kv-conformance/processes.js';
+import { ProcessCluster } from '../support/process-cluster.js';
+import { type Decoded, lastReply, pipeline, scalarsOf } from '../support/redis-replies.js';
+import { RedisSocket } from '../support/redis-socket.js';
+import { SHAPES } from './redis-cluster.js';
+
+const isOom = (reply: Decoded): boolean => typeof reply === 'string' && reply.startsWith('-OOM');
+const idsIn = (reply: Decoded): string[] =>
+  scalarsOf(reply).flatMap((each) => (/^\d+-\d+$/.test(String(each)) ? [String(each)] : []));
+const times = <Item>(count: number, item: Item): Item[] => Array.from({ length: count }, () => item);
+
+describe.each(SHAPES)('in %s', (_, shape) => {
+  let cluster: ProcessCluster;
+  let clients: RedisSocket[];
+  let client: RedisSocket;
+
+  beforeAll(async () => {
+    cluster = await ProcessCluster.start(shape, { ...UNHURRIED[shape.mode], 'max-memory': '48mb' });
+    clients = await Promise.all(cluster.founders.map((id) => RedisSocket.open(cluster.planOf(id).redis)));
+    client = await RedisSocket.open(cluster.planOf('n1').redis);
+    for (const each of [client, ...clients]) expect(await lastReply(each, 'SELECT 8')).toBe('OK');
+  });
+  afterAll(async () => {
+    for (const each of [client, ...clients]) each.close();
+    await cluster.stop();
+  });
+  beforeEach(() => client.ask('FLUSHALL'));
+
+  /** Writes ever smaller values until the smallest is refused. */
+  async function fillMemory(): Promise<void> {
+    let key = 0;
+    for (const bytes of [10_000, 100]) {
+      const set = (): string => `SET filler${key++} ${'.'.repeat(bytes)}`;
+      while (!(await pipeline(client, Array.from({ length: 1_000 }, set))).every(isOom));
+    }
+  }
+
+  test('a reply of 4 MB reaches a client at every node', async () => {
+    await pipeline(client, times(40, `XADD s * f ${'.'.repeat(100_000)}`));
+    for (const [i, each] of clients.entries()) {
+      expect(
+        idsIn(await lastReply(each, `XGROUP CREATE s g${i} 0`, `XREADGROUP GROUP g${i} c STREAMS s >`)),
+      ).toHaveLength(40);
+    }
+  });
+
+  test('at the memory limit consumers work, producers are refused, and the reserve has a bound', async () => {
+    const backlog = 30_000;
+    const add = ['EVAL', "for i = 1, 500 do redis.call('XADD', KEYS[1], '*', 'f', i) end", '1', 's'];
+    await pipeline(client, [...times(backlog / 500, add), 'XGROUP CREATE s g 0', 'SET lock 1']);
+    await pipeline(client, times(50, `RPUSH waiting ${'.'.repeat(2_000)}`));
+    await fillMemory();
+
+    const produce = `XADD s * f ${'.'.repeat(100_000)}`;
+    const move = "return redis.call('RPUSH', KEYS[2], redis.call('LPOP', KEYS[1]))";
+    const producers = Promise.all(clients.map((each) => pipeline(each, times(1, produce))));
+    const replies = await pipeline(client, [
+      'XREADGROUP GROUP g ann COUNT 500 STREAMS s >',
+      'XAUTOCLAIM s g ben 0 0 JUSTID',
+      'XREADGROUP GROUP g ben STREAMS s 0',
+      ['EVAL', move, '2', 'waiting', 'active'],
+      ['EVAL', "#!lua flags=allow-oom\nreturn redis.call('SET', KEYS[1], 1)", '1', 'allowed'],
+      'EXPIRE lock 1000',
+      'RENAME active a-longer-name',
+      'LPOP waiting 10',
+      'XGROUP DELCONSUMER s g ben',
+    ]);
+    expect(replies.filter((reply) => typeof reply === 'string' && reply.startsWith('-'))).toEqual([]);
+    expect((await producers).flat().filter((reply) => !isOom(reply))).toEqual([]);
+
+    // A consumer that does not acknowledge may use up the reserve. Whatever it has got can be acknowledged all the same.
+    let delivered = 500;
+    while (delivered < backlog) {
+      const ids: string[] = [];
+      for (let reads = 0; reads < 3; reads++)
+        ids.push(...idsIn(await lastReply(client, 'XREADGROUP GROUP g ann STREAMS s >')));
+      expect(ids.length).toBeGreaterThan(0);
+      expect(await lastReply(client, ['XACK', 's', 'g', ...ids])).toBe(ids.length);
+      delivered += ids.length;
+    }
+
+    const grow = [
+      'EVAL',
+      "redis.call('DEL', KEYS[1]) return redis.call('RPUSH', KEYS[2], ARGV[1])",
+      '2',
+      'none',
+      'grows',
+    ];
+    let grownBytes = 0;
+    while (!isOom(await lastReply(client, [...grow, '.'.repeat(10_000)]))) grownBytes += 10_000;
+    expect(grownBytes).toBeLessThan(5_000_000);
+    expect(await lastReply(client, 'LPOP waiting')).toHaveLength(2_000);
+  });
+});
