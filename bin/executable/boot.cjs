@@ -97,7 +97,7 @@ function programFolder() {
     }
   }
   process.stderr.write(
-    `dcache has to unpack itself once, and finds no place for that. Name a folder that it may write to and execute from by DCACHE_UNPACK_DIR.\n  ${failures.join('\n  ')}\n`,
+    `dcache has to unpack itself once, and finds no place for that. Name a folder that it may write to by DCACHE_UNPACK_DIR.\n  ${failures.join('\n  ')}\n`,
   );
   process.exit(5);
 }
