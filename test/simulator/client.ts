@@ -138,6 +138,11 @@ export class SimClient {
   /** Corrects all clocks, and then writes a key with an absolute expiry time. To be called when everything is healed. */
   async checkAbsoluteTime(maxRetries: number): Promise<void> {
     const { expiry, time, nodes, reach } = this.world;
+    // Few runs would otherwise end with a large offset in the log of this very key.
+    if (this.words.chance(1, 2)) {
+      for (const { clock } of nodes) clock.jump(2 * ABSOLUTE_LIFE_MS);
+      await this.tryUntilDone(this.workload.shortLived(), maxRetries);
+    }
     for (const { clock } of nodes) clock.correct();
     const correctedAtMs = time.nowMs;
     const atMs = trueWallMs(time) + ABSOLUTE_LIFE_MS;
@@ -152,6 +157,7 @@ export class SimClient {
     check('the TTL', (reply.ttlMs ?? Infinity) - (atMs - trueWallMs(time)));
     check('the expiry time', (reply.expiresAtMs ?? Infinity) - atMs);
     reach.count('absolute times checked');
+    await this.seeOneExpire(maxRetries);
   }
 
   drawOperation(): Operation {
