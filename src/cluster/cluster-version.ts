@@ -39,6 +39,7 @@ export const CLUSTER_VERSIONS = [
       'shutdown images that stay valid after a handover',
       'the offset between log time and wall clock',
       'indexed consumer groups, delivery limits and a memory reserve for consumers',
+      'content stamps of watched streams, and empty keys that scripts declare',
     ].join('; '),
   },
 ] as const satisfies readonly ClusterVersion[];
@@ -77,6 +78,8 @@ export const CLOCK_OFFSET_CLUSTER_VERSION = 7;
 export const DEPARTURE_CLUSTER_VERSION = 7;
 /** From here on consumer groups are indexed, programs may have a delivery limit, and logged transactions may use the memory reserve. */
 export const CONSUMERS_CLUSTER_VERSION = 7;
+/** From here on a script may declare keys that are empty or too long to be stored. */
+export const UNSTORABLE_KEYS_CLUSTER_VERSION = 7;
 export const NEWEST_CLUSTER_VERSION: number = Math.max(...CLUSTER_VERSIONS.map(({ version }) => version));
 
 export function releaseOf(clusterVersion: number): string {

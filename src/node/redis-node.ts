@@ -31,6 +31,9 @@ export function describeNode(
     get logsWrites() {
       return nodePlane.logsWrites;
     },
+    get syncsWrites() {
+      return nodePlane.persistence === undefined || nodePlane.persistence.report.persist === 'always';
+    },
     get owners() {
       return owners?.();
     },

@@ -1,4 +1,4 @@
-/** Commands of Redis 7.0 that there are not, and why: a part of the manual, and of the answer to whoever asks for one. */
+/** Commands of Redis 7.4 that there are not, and why: a part of the manual, and of the answer to whoever asks for one. */
 import { COMMANDS } from './command-table.js';
 
 interface Absent {
@@ -29,6 +29,12 @@ const ALL: readonly Absent[] = [
     why: 'not there yet; a set counts exactly',
     told: 'HyperLogLog is not there yet; a set counts exactly',
     names: 'PFADD PFCOUNT PFDEBUG PFMERGE PFSELFTEST',
+  },
+  {
+    what: 'Expiry of hash fields',
+    why: 'not supported yet; a whole key can expire',
+    told: 'hash fields cannot expire yet; set a time to live on the key',
+    names: 'HEXPIRE HEXPIREAT HEXPIRETIME HPERSIST HPEXPIRE HPEXPIREAT HPEXPIRETIME HPTTL HTTL',
   },
   {
     what: 'What two strings have in common',

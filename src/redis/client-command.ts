@@ -1,5 +1,5 @@
 /** CLIENT: what a node knows of the connections to this port, and how they are named and ended. */
-import { arg, type Command, CommandError, integer, NO_KEYS, syntaxError, word } from './command.js';
+import { arg, type Command, CommandError, integer, integerFrom, NO_KEYS, syntaxError, word } from './command.js';
 import type { RedisClient } from './redis-client.js';
 import { errorReply, OK, type Reply } from './replies.js';
 import { beginTracking, caching, redirectOf, trackingInfo } from './tracking/tracking-commands.js';
@@ -40,6 +40,12 @@ function ofType(args: readonly Buffer[], index: number): Filter {
   return ({ isListening }) => type === (isListening ? 'pubsub' : 'normal');
 }
 
+function olderThan(text: Buffer): Filter {
+  const seconds = integerFrom(-Infinity, text, 'maxage is not an integer or out of range');
+  if (seconds <= 0) throw new CommandError('ERR maxage should be greater than 0');
+  return ({ connectedAtMs }) => performance.now() - connectedAtMs >= 1000 * seconds;
+}
+
 /** @param args behind LIST */
 function listed({ others }: RedisClient, args: readonly Buffer[]): readonly RedisClient[] {
   const all = [...others];
@@ -67,6 +73,7 @@ function filtersOf(client: RedisClient, args: readonly Buffer[]): readonly Filte
     else if (option === 'addr') filters.push(({ address }) => address === text);
     else if (option === 'laddr') filters.push(({ localAddress }) => localAddress === text);
     else if (option === 'user') filters.push(({ userName }) => userName === text);
+    else if (option === 'maxage') filters.push(olderThan(arg(args, i + 1)));
     else if (option === 'skipme' && /^(yes|no)$/i.test(text)) skipsMe = text.toLowerCase() === 'yes';
     else throw syntaxError();
   }
@@ -114,6 +121,7 @@ const ARITY: ReadonlyMap<string, number> = new Map([
   ['info', 1],
   ['kill', -2],
   ['no-evict', 2],
+  ['no-touch', 2],
   ['getredir', 1],
   ['trackinginfo', 1],
   ['tracking', -2],
@@ -148,6 +156,10 @@ function run(client: RedisClient, args: readonly Buffer[]): Reply | Promise<Repl
       // No connection is ever ended to make room.
       isOn(args, 1);
       return OK;
+    case 'no-touch':
+      // Eviction is approximate in any case, so the reads of this client still count as uses.
+      isOn(args, 1);
+      return OK;
     case 'getredir':
       return redirectOf(client);
     case 'tracking':
@@ -174,7 +186,7 @@ export const CLIENT_COMMAND: Command = {
   ...{ name: 'client', arity: -2, flags: ['fast', 'loading', 'stale'], since: '2.4.0' },
   ...{ keys: NO_KEYS, group: 'connection' },
   usage:
-    'SETNAME name | GETNAME | SETINFO (LIB-NAME name | LIB-VER version) | ID | INFO | LIST [TYPE type | ID id [id ...]] | KILL (address | filter value [filter value ...]) | NO-EVICT (ON | OFF) | REPLY (ON | OFF | SKIP) | TRACKING (ON | OFF) [REDIRECT id] [BCAST | OPTIN | OPTOUT] [PREFIX prefix ...] [NOLOOP] | CACHING (YES | NO) | TRACKINGINFO | GETREDIR | UNBLOCK id [TIMEOUT | ERROR]',
+    'SETNAME name | GETNAME | SETINFO (LIB-NAME name | LIB-VER version) | ID | INFO | LIST [TYPE type | ID id [id ...]] | KILL (address | filter value [filter value ...]) | NO-EVICT (ON | OFF) | NO-TOUCH (ON | OFF) | REPLY (ON | OFF | SKIP) | TRACKING (ON | OFF) [REDIRECT id] [BCAST | OPTIN | OPTOUT] [PREFIX prefix ...] [NOLOOP] | CACHING (YES | NO) | TRACKINGINFO | GETREDIR | UNBLOCK id [TIMEOUT | ERROR]',
   summary: 'Tells of the connections to this node, names this one, and ends others',
   goesAlone: true,
   run,

@@ -3,6 +3,7 @@ import { LIMITS } from '../base/limits.js';
 import type { Ask } from '../service/ask.js';
 import type { Role } from '../cluster/users.js';
 import { MAX_48_BITS } from '../store/record.js';
+import type { Lifetime } from '../store/requests.js';
 import type { CommandFacts, CommandFlag, CommandGroup } from './command-facts.js';
 import type { RedisClient } from './redis-client.js';
 import type { Reply } from './replies.js';
@@ -57,6 +58,12 @@ export function crossSlot(owners: SlotOwners | undefined): CommandError {
 /** A time that is given, as far as the store keeps it; one before 1970 is as long over. */
 export function endOf(ms: bigint): number {
   return Math.min(Math.max(Number(ms), 0), MAX_48_BITS);
+}
+
+/** A time to live of `ms`, which is positive. One that is longer than the store takes as a duration is given as a time. */
+export function lifetimeAfter(ms: bigint): Lifetime {
+  if (ms <= LIMITS.maxTtlMs) return { type: 'ttl', ttlMs: Number(ms) };
+  return { type: 'until', atMs: endOf(BigInt(Date.now()) + ms) };
 }
 
 /** The argument at `index`; arity has seen to it that it is there. */

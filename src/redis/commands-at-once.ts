@@ -7,6 +7,7 @@ import type { Script } from '../store/requests.js';
 import { askWithRetries, NO_RETRIES, type Retries } from './program-retries.js';
 import type { RedisClient } from './redis-client.js';
 import { type CommandList, type CommandReplies, decodeReplies, encodeCommands } from './scripts/program.js';
+import { routingKeys } from './unstorable-keys.js';
 
 interface Commands extends Omit<CommandList, 'protocol'> {
   readonly readsOnly: boolean;
@@ -24,7 +25,7 @@ export async function carryOutAtOnce(
   retries?: Retries,
 ): Promise<CommandReplies> {
   const program = encodeCommands({ watched, yields, commands, protocol });
-  return (await askCommands(ask, keys, { program, readsOnly }, retries)).replies;
+  return (await askCommands(ask, routingKeys(keys), { program, readsOnly }, retries)).replies;
 }
 
 /** The same of commands that are encoded already. Also returns the delivery limit that cut one of them short, or Infinity. */

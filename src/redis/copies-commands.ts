@@ -1,5 +1,5 @@
 /** Commands about copies and modules of a server, which libraries and tools send to every one. Here nodes keep each other's data. */
-import { arg, type Command, CommandError, type CommandFlag, integer, NO_KEYS, word } from './command.js';
+import { arg, type Command, CommandError, type CommandFlag, integer, NO_KEYS, positive, word } from './command.js';
 import type { RedisClient } from './redis-client.js';
 import type { Reply } from './replies.js';
 
@@ -10,6 +10,19 @@ function wait({ node, requests }: RedisClient, args: readonly Buffer[]): Promise
   const [wanted, timeoutMs] = [integer(arg(args, 0)), integer(arg(args, 1))];
   if (timeoutMs < 0) throw new CommandError('ERR timeout is negative');
   return requests.alone(() => Promise.resolve(wanted < 0 ? 0 : node.copies));
+}
+
+/** Counts the local node and its peers only where a write is on their disks before it is acknowledged. It never blocks. */
+function waitForDisks({ node, requests }: RedisClient, args: readonly Buffer[]): Promise<Reply> {
+  const wantedLocal = integer(arg(args, 0));
+  if (wantedLocal < 0 || wantedLocal > 1)
+    throw new CommandError('ERR value is out of range, value must between 0 and 1');
+  positive(arg(args, 1));
+  if (integer(arg(args, 2)) < 0) throw new CommandError('ERR timeout is negative');
+  if (wantedLocal > 0 && !node.logsWrites) {
+    throw new CommandError('ERR WAITAOF cannot be used when numlocal is set but appendonly is disabled.');
+  }
+  return requests.alone(() => Promise.resolve(node.syncsWrites ? [1, node.copies] : [0, 0]));
 }
 
 function latency(_: RedisClient, args: readonly Buffer[]): Reply {
@@ -39,6 +52,16 @@ const ROWS: readonly Omit<Command, 'group' | 'keys'>[] = [
     ...{ name: 'wait', arity: 3, flags: [], since: '3.0.0', usage: 'numreplicas timeout' },
     summary: 'How many nodes may fail without a loss of what was written: it is answered only when it is kept so',
     run: wait,
+  },
+  {
+    name: 'waitaof',
+    arity: 4,
+    flags: ['noscript'],
+    since: '7.2.0',
+    usage: 'numlocal numreplicas timeout',
+    summary:
+      'As WAIT, for copies on disk: it counts them in raft mode and with `--persist always`, and otherwise returns 0 and 0',
+    run: waitForDisks,
   },
   {
     ...{ name: 'latency', arity: -2, flags: ['admin', ...FLAGS], since: '2.8.13' },

@@ -6,7 +6,7 @@ import { asDcacheError } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
 import { CONSUMERS_CLUSTER_VERSION } from '../cluster/cluster-version.js';
 import { putCollection } from './collections/put-collection.js';
-import { arg, CommandError, endOf, integer, syntaxError, word, type Command } from './command.js';
+import { arg, CommandError, endOf, integer, lifetimeAfter, syntaxError, word, type Command } from './command.js';
 import {
   decodeInPieces,
   DumpError,
@@ -123,11 +123,7 @@ function targetOf(args: readonly Buffer[]): Target {
     } else throw syntaxError();
   }
   const lifetime: Lifetime =
-    given === 0
-      ? FOREVER
-      : isAbsolute
-        ? { type: 'until', atMs: endOf(BigInt(given)) }
-        : { type: 'ttl', ttlMs: Math.min(given, LIMITS.maxTtlMs) };
+    given === 0 ? FOREVER : isAbsolute ? { type: 'until', atMs: endOf(BigInt(given)) } : lifetimeAfter(BigInt(given));
   return { key, lifetime, replaces };
 }
 

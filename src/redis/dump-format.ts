@@ -13,7 +13,7 @@ import type { Collection } from '../store/collection.js';
 import { copyBytes } from '../store/record.js';
 import { type Element, elementsIn, fieldsOfNew } from './collections/in-hand.js';
 import { doubleText } from './doubles.js';
-import { readStream, STREAM_TYPES, STREAM_VERSION, writeStream } from './dump-streams.js';
+import { readStream, STREAM_TYPES, streamVersionOf, writeStream } from './dump-streams.js';
 import {
   badFormat,
   DumpError,
@@ -65,7 +65,7 @@ export function* dumpInPieces(of: Collection | undefined, value: Uint8Array): Ge
   const dump =
     of === undefined ? writeString(value) : of === 'hash' ? yield* writeHash(value) : yield* writeElements(of, value);
   const end = dump.length - FOOTER_BYTES;
-  dump.writeUInt16LE(of === 'stream' ? STREAM_VERSION : VERSION, end);
+  dump.writeUInt16LE(of === 'stream' ? streamVersionOf(dump[0]) : VERSION, end);
   const checksum = new Crc64();
   yield* addInPieces(checksum, dump.subarray(0, end + 2));
   dump.writeBigUInt64LE(checksum.value, end + 2);

@@ -22,8 +22,8 @@ import { encodeListpack, itemsOfListpack } from './packed-lists.js';
 
 /** Of Redis 5, 7.0 and 7.2. */
 export const STREAM_TYPES = { first: 15, withCounts: 19, withActivity: 21 } as const;
-/** Of Redis 7.0, whose form is written. */
-export const STREAM_VERSION = 10;
+/** The version of the dump format that introduced the form in which a stream was written, by its first byte. */
+export const streamVersionOf = (type: number | undefined): number => (type === STREAM_TYPES.first ? 9 : 10);
 
 const ID_BYTES = 16;
 const ENTRIES_A_NODE = 100;
@@ -31,23 +31,41 @@ const NODES_A_PIECE = 10;
 const DELETED = 1n;
 const HAS_FIELDS_OF_NODE = 2n;
 
-/** The parts of its dump from the type on, made a piece at a time. @param fields as fields.ts has them */
+/** Whether the stream has counters that a reader could not derive from the form of Redis 5, which has none. */
+function* needsCounters(stream: Stream): Steps<boolean> {
+  if (stream.added !== stream.length || stream.deletedId !== 0n) return true;
+  for (const name of stream.groupNames) {
+    const group = yield* stream.group(name);
+    if (group !== undefined && group.entriesRead !== (yield* entriesUpTo(stream, group.lastId))) return true;
+  }
+  return false;
+}
+
+/**
+ * The parts of its dump from the type on, made a piece at a time, in the oldest form that loses nothing.
+ * @param fields as fields.ts has them
+ */
 export function* writeStream(fields: Uint8Array): Generator<undefined, readonly Uint8Array[], undefined> {
   const read = yield* readerOf(fields);
   const stream = yield* read(() => Stream.open(EMPTY_BYTES));
   const nodes = Math.ceil(stream.length / ENTRIES_A_NODE);
-  const parts = [Uint8Array.of(STREAM_TYPES.withCounts), lengthBytes(nodes)];
+  const hasCounters = yield* read(() => needsCounters(stream));
+  const parts = [Uint8Array.of(hasCounters ? STREAM_TYPES.withCounts : STREAM_TYPES.first), lengthBytes(nodes)];
   for (let node = 1, from = 0n; node <= nodes; node++) {
     const entries = yield* read(() => stream.range(from, MAX_ID, ENTRIES_A_NODE));
     parts.push(...nodeOf(entries));
     from = (entries.at(-1)?.id ?? MAX_ID) + 1n;
     if (node % NODES_A_PIECE === 0) yield;
   }
-  const names = [stream.lastId, yield* read(() => stream.firstId()), stream.deletedId].flatMap(nameOf);
-  parts.push(lengthBytes(stream.length), ...names, longOf(BigInt(stream.added)), lengthBytes(stream.groupNames.length));
+  parts.push(lengthBytes(stream.length), ...nameOf(stream.lastId));
+  if (hasCounters) {
+    const firstId = yield* read(() => stream.firstId());
+    parts.push(...nameOf(firstId), ...nameOf(stream.deletedId), longOf(BigInt(stream.added)));
+  }
+  parts.push(lengthBytes(stream.groupNames.length));
   for (const name of stream.groupNames) {
     const group = yield* read(() => stream.group(name));
-    if (group !== undefined) parts.push(...stringOf(name), yield* read(() => bytesOfGroup(group)));
+    if (group !== undefined) parts.push(...stringOf(name), yield* read(() => bytesOfGroup(group, hasCounters)));
   }
   return parts;
 }
@@ -63,14 +81,14 @@ function nodeOf(entries: readonly Entry[]): readonly Uint8Array[] {
   return [...stringOf(idBytes(base)), ...stringOf(node)];
 }
 
-function* bytesOfGroup(group: Group): Steps<Uint8Array> {
+function* bytesOfGroup(group: Group, hasCounters: boolean): Steps<Uint8Array> {
   const pending = yield* group.findPending();
   const consumers = yield* group.consumers.all();
   const ownIds = new Map(consumers.map((consumer): [Consumer, Uint8Array[]] => [consumer, []]));
   for (const { id, consumer } of pending) ownIds.get(consumer)?.push(idBytes(id));
   return Buffer.concat([
     ...nameOf(group.lastId),
-    longOf(BigInt(group.entriesRead ?? MAX_HALF)),
+    ...(hasCounters ? [longOf(BigInt(group.entriesRead ?? MAX_HALF))] : []),
     lengthBytes(pending.length),
     ...pending.flatMap(({ id, deliveredMs, deliveries }) => [
       idBytes(id),

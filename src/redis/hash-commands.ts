@@ -98,8 +98,8 @@ function randomOfAll(args: readonly Buffer[]): Plan {
 }
 
 const length = (args: readonly Buffer[]): Plan =>
-  ask({ type: 'inspect', key: arg(args, 0) }, ({ found, fieldCount }) => {
-    if (found && fieldCount === undefined) throw wrongType();
+  ask({ type: 'inspect', key: arg(args, 0) }, ({ found, fieldCount, of = 'hash' }) => {
+    if (found && (fieldCount === undefined || of !== 'hash')) throw wrongType();
     return fieldCount ?? 0;
   });
 
@@ -170,7 +170,7 @@ const ROWS: readonly CommandRow[] = [
   },
   {
     ...{ name: 'hscan', arity: -3, flags: ['readonly'], since: '2.8.0' },
-    usage: 'key cursor [MATCH pattern] [COUNT count]',
+    usage: 'key cursor [MATCH pattern] [COUNT count] [NOVALUES]',
     summary: 'Some of the fields, and where the next ones begin; one that is there all the time comes once',
     plan: (args) => scanFields(args, 'hash', ({ name, value }) => [name, value]),
   },

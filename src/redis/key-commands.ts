@@ -12,6 +12,7 @@ import {
   endOf,
   int64,
   integer,
+  lifetimeAfter,
   MAX_INT64,
   NO_KEYS,
   syntaxError,
@@ -73,9 +74,7 @@ function expiry(command: string, unitMs: bigint, isAbsolute: boolean) {
     const most = MAX_INT64 - (isAbsolute ? 0n : BigInt(Date.now()));
     if (ms > most || ms < -MAX_INT64 - 1n) throw new CommandError(`ERR invalid expire time in '${command}' command`);
     const lifetime: Lifetime =
-      isAbsolute || ms <= 0n
-        ? { type: 'until', atMs: endOf(isAbsolute ? ms : 0n) }
-        : { type: 'ttl', ttlMs: Math.min(Number(ms), LIMITS.maxTtlMs) };
+      isAbsolute || ms <= 0n ? { type: 'until', atMs: endOf(isAbsolute ? ms : 0n) } : lifetimeAfter(ms);
     const request = { type: 'expire', key: arg(args, 0), lifetime, conditions } as const;
     return ask(request, ({ applied }) => (applied ? 1 : 0));
   };

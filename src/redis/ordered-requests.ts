@@ -4,10 +4,11 @@
  */
 import { PendingRequest } from '../actors/data/pending-request.js';
 import type { RpcServer } from '../actors/rpc-server.js';
-import type { DcacheError } from '../base/errors.js';
-import { isWrite, type KeyRequest, type KvRequest } from '../store/requests.js';
+import { asDcacheError, type DcacheError } from '../base/errors.js';
+import { isStorableKey, isWrite, type KeyRequest, type KvRequest } from '../store/requests.js';
 import type { Visitor } from '../service/access.js';
 import type { Ask, KvAnswer } from '../service/ask.js';
+import { answerForUnstorable } from './unstorable-keys.js';
 
 /** A request that has its turn with its key. */
 export abstract class InOrder extends PendingRequest {
@@ -19,6 +20,17 @@ export abstract class InOrder extends PendingRequest {
   /** The request is answered. */
   abstract onAnswer(answer: KvAnswer): void;
   protected abstract onRefusal(error: DcacheError): void;
+
+  /** Answers a request that never reaches the store. */
+  answerUnstorable(request: KeyRequest): void {
+    let answer: KvAnswer;
+    try {
+      answer = answerForUnstorable(request);
+    } catch (error) {
+      return this.onRefusal(asDcacheError(error));
+    }
+    this.onAnswer(answer);
+  }
 
   override onPlaced(): void {
     this.isPlaced = true;
@@ -75,6 +87,7 @@ export class OrderedRequests {
 
   /** Orders a request that names one key. @param caller asks for this alone */
   ask(request: KeyRequest, caller: InOrder): void {
+    if (!isStorableKey(request.key)) return caller.answerUnstorable(request);
     const { service, visitor, order } = this;
     const hash = keyHash(request.key);
     if (this.gatherings.size > 0) this.endGathering(hash);
@@ -159,7 +172,12 @@ export class OrderedRequests {
     this.gatherings.delete(ALL_KEYS);
   }
 
-  private readonly askAtOnce: Ask = (request) => this.service.executePatiently(this.visitor, request);
+  private readonly askAtOnce: Ask = (request) => {
+    if (!('key' in request) || request.type === 'transaction' || isStorableKey(request.key)) {
+      return this.service.executePatiently(this.visitor, request);
+    }
+    return new Promise((resolve) => resolve(answerForUnstorable(request)));
+  };
 }
 
 export type Touch = 'reads' | 'writes';

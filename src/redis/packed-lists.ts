@@ -59,9 +59,12 @@ function listpackItem(bytes: Buffer, at: number): Item {
   const first = bytes.readUInt8(at);
   const item = readListpack(bytes, at, first);
   const length = item.next - at;
-  return { value: item.value, next: item.next + backLengthBytes(length) };
+  // Redis 8.8 and Valkey 9.1 dropped the leading zero byte that earlier versions write for a length of exactly 2^14 - 1 or 2^21 - 1.
+  const isShortForm = backLengthBytes(length) > backLengthBytes(length - 1) && bytes.readUInt8(item.next) === 0x7f;
+  return { value: item.value, next: item.next + backLengthBytes(length) - (isShortForm ? 1 : 0) };
 }
 
+/** As Redis 7 counts them, whose form is written. */
 function backLengthBytes(length: number): number {
   return length < 1 << 7 ? 1 : length < (1 << 14) - 1 ? 2 : length < (1 << 21) - 1 ? 3 : 4;
 }

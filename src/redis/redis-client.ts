@@ -9,12 +9,12 @@ import { OrderedRequests } from './ordered-requests.js';
 import type { Tracker } from '../service/tracking/tracked-keys.js';
 import type { Wait } from '../service/waiting/waits.js';
 import { keyIn, nameOf } from '../store/databases.js';
-import type { SeenKey } from '../store/requests.js';
 import type { ScriptEngine } from '../store/scripts.js';
 import type { PubSub } from '../links/pubsub/pubsub.js';
 import type { CommandFacts } from './command-facts.js';
 import { ITEMS_A_PIECE } from './pacing.js';
 import type { Protocol, Reply } from './replies.js';
+import type { WatchedKey } from './scripts/program.js';
 import type { ScriptTexts } from './scripts/script-texts.js';
 import { ownParts, type SlotOwners } from './slot-owners.js';
 import type { Subject } from '../links/pubsub/channels.js';
@@ -42,6 +42,8 @@ export interface RedisNode {
   readonly isLoading: boolean;
   /** Whether every write is appended to a file, as with Redis's AOF. */
   readonly logsWrites: boolean;
+  /** Whether that file is flushed before a write is acknowledged. */
+  readonly syncsWrites: boolean;
   /** Now: what the store holds. */
   readonly usedMemoryBytes: number;
   readonly clusterId: string;
@@ -104,7 +106,7 @@ export class RedisClient {
   askedAtMs = performance.now();
   transaction: Transaction | undefined;
   /** What EXEC finds changed ends in nothing being done. */
-  watched: readonly SeenKey[] = [];
+  watched: readonly WatchedKey[] = [];
   /** Undefined until it has listened to something. */
   private subscriptions: Subscriptions | undefined;
   /** Sends it what it has not asked for. The connection's. */

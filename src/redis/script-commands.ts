@@ -2,8 +2,10 @@
 import { createHash } from 'node:crypto';
 import { EMPTY_BYTES } from '../base/bytes.js';
 import { DcacheError } from '../base/errors.js';
+import { UNSTORABLE_KEYS_CLUSTER_VERSION } from '../cluster/cluster-version.js';
 import type { Ask } from '../service/ask.js';
-import type { Script } from '../store/requests.js';
+import { nameOf } from '../store/databases.js';
+import { isStorableKey, type Script } from '../store/requests.js';
 import { KeyNeeded, type ScriptAnswer, type ScriptEngine } from '../store/scripts.js';
 import { mayUseChannel } from '../links/pubsub/rights.js';
 import { arg, CommandError, crossSlot, int64, NO_KEYS, word, type Command, type CommandFlag } from './command.js';
@@ -71,6 +73,8 @@ interface Call {
   readonly client: RedisClient;
   readonly database: number;
   readonly keys: readonly Buffer[];
+  /** The declared keys that `keys` leaves out. */
+  readonly unstorable: ScriptScope['unstorable'];
   readonly args: readonly Buffer[];
   readonly readsOnly: boolean;
   /** What it has asked KEYS for in earlier runs, and how many of these there were. */
@@ -79,10 +83,14 @@ interface Call {
 
 function callOf(client: RedisClient, args: readonly Buffer[], isReadOnly: boolean): Call {
   const keys = keysBehind(args);
+  const splitsKeys = !keys.every(isStorableKey) && client.node.service.hasVersion(UNSTORABLE_KEYS_CLUSTER_VERSION);
   return {
     client,
     database: client.database,
-    keys,
+    keys: splitsKeys ? keys.filter(isStorableKey) : keys,
+    unstorable: splitsKeys
+      ? keys.flatMap((key, place) => (isStorableKey(key) ? [] : { place, name: nameOf(key) }))
+      : undefined,
     args: args.slice(2 + keys.length),
     readsOnly: isReadOnly || !mayWrite(client),
   };
@@ -118,6 +126,7 @@ async function execute(call: Call, text: Buffer, ask?: Ask): Promise<Uint8Array>
     declared: keys.length,
     prefixes: client.visitor.user?.prefixes ?? [],
     lists: call.listed?.lists,
+    unstorable: call.unstorable,
   };
   const { protocol } = client;
   const { digest, mayPublish } = factsOf(text);

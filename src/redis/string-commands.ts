@@ -5,7 +5,7 @@ import { LIMITS } from '../base/limits.js';
 import type { KvAnswer } from '../service/ask.js';
 import { isForNoNumber } from '../store/commands/increment.js';
 import { parseDecimal } from '../store/number-values.js';
-import { ALWAYS, FOREVER, type Condition, type KeyRequest, type Lifetime } from '../store/requests.js';
+import { ALWAYS, checkKey, FOREVER, type Condition, type KeyRequest, type Lifetime } from '../store/requests.js';
 import {
   ALL_KEYS,
   arg,
@@ -14,6 +14,7 @@ import {
   endOf,
   int64,
   integer,
+  lifetimeAfter,
   MAX_INT64,
   syntaxError,
   word,
@@ -39,9 +40,7 @@ function lifetimeOf(option: string, value: Buffer, command: string): Lifetime {
   const isAbsolute = option.endsWith('at');
   const most = MAX_INT64 - (isAbsolute ? 0n : BigInt(Date.now()));
   if (given <= 0n || ms > most) throw new CommandError(`ERR invalid expire time in '${command}' command`);
-  return isAbsolute
-    ? { type: 'until', atMs: endOf(ms) }
-    : { type: 'ttl', ttlMs: Math.min(Number(ms), LIMITS.maxTtlMs) };
+  return isAbsolute ? { type: 'until', atMs: endOf(ms) } : lifetimeAfter(ms);
 }
 
 /** A large value is answered from where it lies. */
@@ -175,6 +174,8 @@ function mget(client: RedisClient, keys: readonly Buffer[]): Promise<Reply> {
 
 function setsOf(command: string, args: readonly Buffer[]): Extract<KeyRequest, { type: 'set' }>[] {
   if (args.length % 2 !== 0) throw new CommandError(`ERR wrong number of arguments for '${command}' command`);
+  // A bad key refuses the whole command, before any other is set.
+  for (let i = 0; i < args.length; i += 2) checkKey(arg(args, i));
   return Array.from({ length: args.length / 2 }, (_, i) => plainSet(arg(args, 2 * i), arg(args, 2 * i + 1)));
 }
 

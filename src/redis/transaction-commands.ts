@@ -5,7 +5,7 @@
 import { EMPTY_BYTES } from '../base/bytes.js';
 import { DcacheError } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
-import { isWrite, type KeyReply, type KeyRequest, type SeenKey } from '../store/requests.js';
+import { isStorableKey, isWrite, type KeyReply, type KeyRequest, type SeenKey } from '../store/requests.js';
 import { NOT_YET } from '../service/by-old-requests.js';
 import { ALL_KEYS, CommandError, crossSlot, mustGoAlone, NO_KEYS, type Command, type CommandFlag } from './command.js';
 import { carryOutAtOnce } from './commands-at-once.js';
@@ -18,6 +18,9 @@ import { tellReplies, type Plan } from './plan.js';
 import { NO_RETRIES, possibleRetries, type Retries } from './program-retries.js';
 import type { QueuedCommand, RedisClient, RedisNode, Transaction } from './redis-client.js';
 import { errorReply, OK, releaseRedisReply, type Reply } from './replies.js';
+import type { WatchedKey } from './scripts/program.js';
+import { routingKeys } from './unstorable-keys.js';
+import { isSameAsWatched, seeKey } from './watched-keys.js';
 
 const FLAGS: readonly CommandFlag[] = ['fast', 'loading', 'stale'];
 const NOTHING_DONE: Reply = { type: 'no-array' };
@@ -52,7 +55,7 @@ const goesAlone = (queued: QueuedCommand | undefined): boolean =>
   queued === undefined || isOfConnection(queued) || mustGoAlone(queued.command, queued.args);
 
 /** What was watched is forgotten in any case. */
-function end(client: RedisClient, command: string): Transaction & { readonly watched: readonly SeenKey[] } {
+function end(client: RedisClient, command: string): Transaction & { readonly watched: readonly WatchedKey[] } {
   const { transaction, watched } = client;
   if (transaction === undefined) throw new CommandError(`ERR ${command} without MULTI`);
   client.transaction = undefined;
@@ -91,11 +94,12 @@ async function execute(client: RedisClient): Promise<Reply> {
   );
   const { service } = client.node;
   const keys = [...[...watched, ...requests].map(({ key }) => key), ...steps.flatMap((each) => each.keys ?? [])];
-  const areTogether = service.areTogether(keys);
+  const areTogether = service.areTogether(routingKeys(keys));
   const [first] = requests;
   if (service.hasTransactions && isAboutKeys && areTogether && keys.length > 0) {
     // Many clients send every pipeline as a transaction, however long it is.
-    if (steps.some(decidesByWhatIsThere)) {
+    const needsDraft = watched.some(({ stamp }) => stamp !== undefined) || !keys.every(isStorableKey);
+    if (steps.some(decidesByWhatIsThere) || (needsDraft && first !== undefined)) {
       if (watched.length > 0 || queued.length > 1) {
         return (await whereKeysAre(client, steps, keys, watched)) ?? inOrder(client, queued);
       }
@@ -123,7 +127,7 @@ async function whereKeysAre(
   client: RedisClient,
   steps: readonly Step[],
   keys: readonly Uint8Array[],
-  watched: readonly SeenKey[],
+  watched: readonly WatchedKey[],
 ): Promise<Reply | undefined> {
   const isAsked = ({ queued, reply }: Step): boolean => !isOfConnection(queued) && reply === undefined;
   const commands = steps.filter(isAsked).map(({ queued: { command, args } }) => [Buffer.from(command.name), ...args]);
@@ -217,24 +221,16 @@ async function inOrder(client: RedisClient, queued: readonly QueuedCommand[]): P
   return replies;
 }
 
-async function see(client: RedisClient, key: Uint8Array): Promise<SeenKey> {
-  const answer = await client.requests.execute({ type: 'inspect', key });
-  if (answer.type !== 'inspect') throw new DcacheError('INTERNAL', `an inspect was answered by ${answer.type}`);
-  return { key, version: answer.version, expiresAtMs: answer.expiresAtMs };
-}
-
-async function areUnchanged(client: RedisClient, watched: readonly SeenKey[]): Promise<boolean> {
-  const now = await forEachKey(watched, ({ key }) => see(client, key));
-  return now.every(({ version, expiresAtMs }, i) => {
-    return version === watched[i]?.version && expiresAtMs === watched[i]?.expiresAtMs;
-  });
+async function areUnchanged({ requests }: RedisClient, watched: readonly WatchedKey[]): Promise<boolean> {
+  const verdicts = await forEachKey(watched, async (seen) => isSameAsWatched(seen, await seeKey(requests, seen.key)));
+  return verdicts.every(Boolean);
 }
 
 async function watch(client: RedisClient, keys: readonly Buffer[]): Promise<Reply> {
   if (client.transaction !== undefined) throw new CommandError('ERR WATCH inside MULTI is not allowed');
   const known = new Set(client.watched.map(({ key }) => Buffer.from(key).toString('latin1')));
-  const added = keys.filter((key) => !known.has(key.toString('latin1')));
-  client.watched = [...client.watched, ...(await forEachKey(added, (key) => see(client, key)))];
+  const added = keys.filter((key) => isStorableKey(key) && !known.has(key.toString('latin1')));
+  client.watched = [...client.watched, ...(await forEachKey(added, (key) => seeKey(client.requests, key)))];
   return OK;
 }
 

@@ -2,6 +2,7 @@
 import { DcacheError } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
 import type { Collection } from '../store/collection.js';
+import { nameOf } from '../store/databases.js';
 import { type Field, fieldBytes } from '../store/hashes/fields.js';
 import { pageIn } from '../store/hashes/hash-answers.js';
 import type { GetRequest, KvReply } from '../store/requests.js';
@@ -52,7 +53,7 @@ export async function readInPages(
 }
 
 export function changesTooFast(key: Uint8Array): DcacheError {
-  const name = Buffer.from(key).toString().slice(0, 200);
+  const name = Buffer.from(nameOf(key)).toString().slice(0, 200);
   return new DcacheError(
     'OVERLOADED',
     `${name} is too large to be read at once, and changes while it is read; ask for less, or when nobody writes to it`,

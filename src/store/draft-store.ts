@@ -14,9 +14,9 @@ import { DraftedFields } from './drafts/drafted-fields.js';
 import { DraftedKey, type ReadKey } from './drafts/drafted-key.js';
 import { encodeAny } from './hashes/hash-answers.js';
 import {
-  checkKey,
   type GetRequest,
   type HashChange,
+  isStorableKey,
   type KeyReply,
   type KeyRequest,
   rejected,
@@ -28,13 +28,15 @@ export type { ReadKey };
 
 type ValueWrite = keyof typeof VALUE_WRITES;
 
+const READ_NOTHING: ReadKey = () => ({ type: 'get', value: null, version: 0 });
+
 export class DraftStore {
   private keys = new Map<string, DraftedKey>();
   /** That was asked for last: a command asks for its key several times, with the same bytes. */
   private last: { readonly key: Uint8Array; readonly drafted: DraftedKey } | undefined;
   /** Of stored collections, in their order. */
   private renames: KeyRequest[] = [];
-  private read: ReadKey = () => ({ type: 'get', value: null, version: 0 });
+  private read = READ_NOTHING;
   private nowMs = 0;
   private script = 0;
   /** Of a long script: keys that it has deleted without finding them, of which nothing more is kept. */
@@ -59,7 +61,7 @@ export class DraftStore {
     this.script++;
   }
 
-  /** Bytes of request and reply are shared with the draft: nobody writes to them. @throws DcacheError for a key, or a whole value, that is too large */
+  /** Bytes of request and reply are shared with the draft: nobody writes to them. @throws DcacheError for a whole value that is too large, or a key that cannot be stored and would get one */
   carryOut(request: KeyRequest): KeyReply {
     if (request.type === 'delete' && request.returnOld !== true && this.staysAbsent(request.key))
       return { type: 'delete', deleted: false };
@@ -142,7 +144,7 @@ export class DraftStore {
   }
 
   private staysAbsent(key: Uint8Array): boolean {
-    if (this.absent === undefined || this.keys.size === 0) return false;
+    if (this.absent === undefined || this.keys.size === 0 || !isStorableKey(key)) return false;
     const name = toLatin1(key);
     const found = this.keys.has(name) ? undefined : this.read({ type: 'inspect', key });
     if (found?.type !== 'inspect' || found.found) return false;
@@ -155,7 +157,8 @@ export class DraftStore {
     const name = toLatin1(key);
     let drafted = this.keys.get(name);
     if (drafted === undefined) {
-      checkKey(key);
+      // It is always missing, so nothing depends on it and nothing is written to it.
+      if (!isStorableKey(key)) return new DraftedKey(key, READ_NOTHING, this.nowMs);
       drafted = new DraftedKey(key, this.read, this.nowMs);
       this.keys.set(name, drafted);
       if (drafted.content !== undefined) this.foundKeys++;

@@ -458,6 +458,11 @@ export function largeValueOf(request: KvRequest): Uint8Array | undefined {
   return request.value.length > LIMITS.largeValueBytes ? request.value : undefined;
 }
 
+/** Whether a value can exist under the key. To Redis clients any other key is a missing one. */
+export function isStorableKey(key: Uint8Array): boolean {
+  return key.length >= 1 && key.length <= LIMITS.maxKeyBytes;
+}
+
 /** Throws KEY_TOO_LARGE. */
 export function checkKey(key: Uint8Array): void {
   if (key.length >= 1 && key.length <= LIMITS.maxKeyBytes) return;

@@ -19,6 +19,25 @@ test('a stream of Redis comes with its groups, and goes through a dump of ours a
   expect(store.line('xinfo stream copy full')).toBe(store.line('xinfo stream s full'));
 });
 
+test('a dump has the oldest form that loses nothing', () => {
+  const store = new CommandsOnAStore();
+  const copy = (): readonly [type: number | undefined, version: number] => {
+    const reply = store.run(['dump', 's']);
+    const dump = reply.slice(reply.indexOf('\n') + 1, -2);
+    store.run(['restore', 'copy', '0', dump, 'replace']);
+    expect(store.line('xinfo groups copy') + store.line('xinfo stream copy')).toBe(
+      store.line('xinfo groups s') + store.line('xinfo stream s'),
+    );
+    const bytes = Buffer.from(dump, 'latin1');
+    return [bytes[0], bytes.readUInt16LE(bytes.length - 10)];
+  };
+  for (const line of ['xadd s 1-1 f v', 'xadd s 2-1 f v', 'xgroup create s g 0', 'xreadgroup group g c streams s >'])
+    store.line(line);
+  expect(copy()).toEqual([15, 9]);
+  store.line('xdel s 1-1');
+  expect(copy()).toEqual([19, 10]);
+});
+
 test('one with any wrong byte under a right checksum is read or refused, and nothing else', () => {
   const outcomes = new Set<unknown>();
   for (let at = 1; at < OF_REDIS.length - 10; at++) {

@@ -30,6 +30,7 @@ function describeNode(service: RpcServer, scripts: NodeScripts, owners: SlotOwne
     maxClients: 50_000,
     isLoading: false,
     logsWrites: false,
+    syncsWrites: false,
     usedMemoryBytes: 0,
     copies: 1,
   };

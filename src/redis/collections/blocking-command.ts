@@ -1,6 +1,7 @@
 /** Commands that wait until a key has something for them. In scripts and transactions they do not wait. */
 import { DcacheError } from '../../base/errors.js';
 import type { Finding } from '../../service/waiting/waits.js';
+import { isStorableKey } from '../../store/requests.js';
 import { type Command, CommandError, type CommandGroup, WRONG_TYPE } from '../command.js';
 import { keysAmong } from '../keys-among.js';
 import { failureReply } from '../outcomes.js';
@@ -34,7 +35,7 @@ export function blockingCommand(group: CommandGroup, row: BlockingRow): Command 
     },
     run: async (client, args) => {
       const waitMs = timeoutIn(timeout(args));
-      const keys = waitsFor?.(args) ?? keysAmong(command, args);
+      const keys = (waitsFor?.(args) ?? keysAmong(command, args)).filter(isStorableKey);
       const areTogether = keys.length <= 1 || client.node.service.areTogether(keys);
       const attempt = async (yields: boolean): Promise<Reply> => {
         if (areTogether) return runCourse(client, command, args, yields ? keys : undefined);
@@ -62,8 +63,8 @@ interface Waiting {
   readonly group: CommandGroup;
   /** Those of a kind find nothing where one of them did not. Undefined: each finds what it looks for. */
   readonly kind?: string;
-  /** What he is told whose key is gone, or of another type; left out: he waits for the next one. */
-  readonly gone?: Reply;
+  /** The command is repeated, and so fails, when a key is gone or has another type. Otherwise the client waits on. */
+  readonly needsKeys?: true;
   /** The command for all its keys, without waiting. @param yields it may answer YIELDED */
   readonly attempt: (yields: boolean) => Promise<Reply>;
   readonly take: (key: Buffer) => Promise<Reply>;
@@ -114,10 +115,10 @@ async function waitInLine(
 
 /** Looks first, which changes nothing: if the node that leads the key dies meanwhile, nothing can have been taken. A key of another type has nothing yet. */
 async function takeIfThere(client: RedisClient, key: Buffer, waiting: Waiting): Promise<Finding<Reply>> {
-  const { group, gone, take } = waiting;
+  const { group, needsKeys, take } = waiting;
   try {
     const found = await client.requests.execute({ type: 'inspect', key });
-    if (found.type !== 'inspect' || found.of !== group) return gone === undefined ? 'nothing' : { result: gone };
+    if (needsKeys !== true && (found.type !== 'inspect' || found.of !== group)) return 'nothing';
   } catch (error) {
     return findingAfter(error, false);
   }

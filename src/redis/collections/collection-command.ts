@@ -19,6 +19,7 @@ import { runInTurn } from '../programs-in-turn.js';
 import type { RedisClient } from '../redis-client.js';
 import type { Reply } from '../replies.js';
 import { type CommandReplies, decodeReplies, encodeCommands } from '../scripts/program.js';
+import { routingKeys } from '../unstorable-keys.js';
 import { ONE_BY_ONE_CONTEXT, oneByOne } from './one-by-one.js';
 import { popInSteps } from './pop-in-steps.js';
 
@@ -56,7 +57,7 @@ export async function runCourse(
   args: readonly Buffer[],
   yields?: readonly Buffer[],
 ): Promise<Reply> {
-  const keys = keysAmong(command, args);
+  const keys = routingKeys(keysAmong(command, args));
   const readsOnly = !command.flags.includes('write');
   const { requests, node, protocol } = client;
   const { course } = command;

@@ -19,12 +19,17 @@ export function scanFields(
   if (!/^\d{1,20}$/.test(cursor)) throw new CommandError('ERR invalid cursor');
   let pattern: Buffer | undefined;
   let count = DEFAULT_COUNT;
+  let omitsValues = false;
   for (let i = 2; i < args.length; i += 2) {
     const option = word(args, i);
     if (option === 'match') pattern = arg(args, i + 1);
     else if (option === 'count') {
       count = integer(arg(args, i + 1));
       if (count < 1) throw syntaxError();
+    } else if (option === 'novalues') {
+      if (of !== 'hash') throw new CommandError('ERR NOVALUES option can only be used in HSCAN');
+      omitsValues = true;
+      i--;
     } else throw syntaxError();
   }
   const from = Math.min(Number(cursor), 2 ** 32);
@@ -32,7 +37,7 @@ export function scanFields(
   return ask({ type: 'get', key: arg(args, 0), hash }, ({ value }) => {
     const { next, fields } = pageIn(value);
     const told = fields.flatMap((field) => {
-      const items = itemsOf(field);
+      const items = omitsValues ? [field.name] : itemsOf(field);
       const [name] = items;
       return name !== undefined && (pattern === undefined || matchesGlob(pattern, name)) ? items : [];
     });

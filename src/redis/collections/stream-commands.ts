@@ -191,6 +191,9 @@ function* setLastId(args: readonly Buffer[], context: CourseContext): Course {
   }
   const stream = yield* Stream.open(arg(args, 0), context);
   if (!stream.isThere) throw new CommandError('ERR no such key');
+  if (lastId < stream.deletedId) {
+    throw new CommandError('ERR The ID specified in XSETID is smaller than current max_deleted_entry_id');
+  }
   const [last] = yield* stream.range(0n, MAX_ID, 1, true);
   if (last !== undefined && lastId < last.id) {
     throw new CommandError('ERR The ID specified in XSETID is smaller than the target stream top item');

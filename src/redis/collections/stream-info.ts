@@ -1,4 +1,5 @@
 /** XINFO: what there is to know of a stream. */
+import { nameOf } from '../../store/databases.js';
 import { arg, type Command, CommandError, integer, syntaxError, word } from '../command.js';
 import type { Course } from '../plan.js';
 import type { Reply } from '../replies.js';
@@ -118,7 +119,7 @@ function* look(args: readonly Buffer[]): Course {
     const group = yield* stream.group(name);
     if (group !== undefined) return (yield* group.consumers.all()).map(describeConsumer);
     throw new CommandError(
-      `NOGROUP No such consumer group '${name.toString()}' for key name '${arg(args, 1).toString()}'`,
+      `NOGROUP No such consumer group '${name.toString()}' for key name '${Buffer.from(nameOf(arg(args, 1))).toString()}'`,
     );
   }
   if (args.length === 2) return yield* describe(stream);

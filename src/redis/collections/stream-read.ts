@@ -2,11 +2,12 @@
 import { LIMITS } from '../../base/limits.js';
 import { nameOf } from '../../store/databases.js';
 import { valuesIn } from '../../store/hashes/hash-answers.js';
+import { isStorableKey } from '../../store/requests.js';
 import { arg, type Command, CommandError, integer, NO_KEYS, syntaxError, word } from '../command.js';
 import { mapPaced } from '../pacing.js';
 import type { Course, CourseContext } from '../plan.js';
 import type { RedisClient } from '../redis-client.js';
-import { errorReply, type Reply } from '../replies.js';
+import type { Reply } from '../replies.js';
 import { takeOrWait } from './blocking-command.js';
 import { type CourseRow, courseCommand, runCourse } from './collection-command.js';
 import type { Steps } from './collection-draft.js';
@@ -24,11 +25,14 @@ interface Reading {
   readonly count: number;
   /** Undefined: it does not wait. */
   readonly waitMs: number | undefined;
+  /** The positions of the option BLOCK and of its value among the arguments. */
+  readonly blockAt: readonly number[];
   readonly group?: readonly [name: Buffer, consumer: Buffer];
   readonly isSettled: boolean;
 }
 
-const GONE = errorReply('UNBLOCKED the stream key no longer exists');
+/** A read that finds nothing records the consumer's seen time only if the stored one is older, because that is a write. */
+const SEEN_RESOLUTION_MS = 20;
 
 /** The place behind STREAMS; undefined: there is none. */
 function placeOfStreams(args: readonly Buffer[]): number | undefined {
@@ -52,10 +56,12 @@ function readingIn(name: string, args: readonly Buffer[]): Reading {
   let [count, waitMs]: [number, number | undefined] = [Infinity, undefined];
   let group: Reading['group'];
   let isSettled = false;
+  const blockAt: number[] = [];
   for (let i = 0; i < at - 1; i++) {
     const option = word(args, i);
     if (option === 'count') count = Math.max(0, integer(arg(args, ++i))) || Infinity;
     else if (option === 'block') {
+      blockAt.push(i, i + 1);
       const text = arg(args, ++i).toString('latin1');
       if (!/^-?\d{1,18}$/.test(text)) throw new CommandError('ERR timeout is not an integer or out of range');
       if (Number(text) < 0) throw new CommandError('ERR timeout is negative');
@@ -72,7 +78,7 @@ function readingIn(name: string, args: readonly Buffer[]): Reading {
     throw new CommandError('ERR Missing GROUP option for XREADGROUP');
   }
   const [keys, ids] = [args.slice(at, at + half), args.slice(at + half)];
-  return { keys, ids, idsAt: at + half, count, waitMs, ...(group && { group }), isSettled };
+  return { keys, ids, idsAt: at + half, count, waitMs, blockAt, ...(group && { group }), isSettled };
 }
 
 function checkId(id: string, isOfGroup: boolean): void {
@@ -86,13 +92,26 @@ function checkId(id: string, isOfGroup: boolean): void {
       'ERR The $ ID is meaningless in the context of XREADGROUP: you want to read the history of this consumer by specifying a proper ID, or use the > ID to get new messages. The $ ID would just return an empty result set.',
     );
   }
-  if (id !== '>' && id !== '$') readId(Buffer.from(id));
+  if (id === '+' && isOfGroup) {
+    throw new CommandError(
+      'ERR The + ID is meaningless in the context of XREADGROUP: you want to read the history of this consumer by specifying a proper ID, or use the > ID to get new messages. The + ID would just return an empty result set.',
+    );
+  }
+  if (!['>', '$', '+'].includes(id)) readId(Buffer.from(id));
 }
 
 const told = (found: readonly (readonly [Buffer, Reply])[]): Reply => {
   if (found.length === 0) return { type: 'no-array' };
   return { type: 'map', entries: found.map(([key, entries]) => [nameOf(key), entries]), isNested: true };
 };
+
+/** The ID after which XREAD begins: `$` is the last one, and `+` the one before the last entry. */
+function* startOf(stream: Stream, id: Buffer): Steps<bigint> {
+  const text = id.toString('latin1');
+  if (text !== '+') return text === '$' ? stream.lastId : readId(id);
+  const [last] = yield* stream.range(0n, MAX_ID, 1, true);
+  return last === undefined ? stream.lastId : last.id - 1n;
+}
 
 function* read(args: readonly Buffer[], { quota }: CourseContext): Course {
   const { keys, ids, count } = readingIn('xread', args);
@@ -101,7 +120,7 @@ function* read(args: readonly Buffer[], { quota }: CourseContext): Course {
   for (const [i, key] of keys.entries()) {
     const id = arg(ids, i);
     const stream = yield* Stream.open(key);
-    const after = id.toString('latin1') === '$' ? stream.lastId : readId(id);
+    const after = yield* startOf(stream, id);
     const available = after < MAX_ID ? stream.length - (yield* stream.placeOf(after + 1n)) : 0;
     if (available === 0) continue;
     const entries = yield* stream.range(after + 1n, MAX_ID, quota.grant(Math.min(count, available)));
@@ -155,7 +174,8 @@ function* readOfGroup(args: readonly Buffer[], context: CourseContext): Course {
     const entries = isNew
       ? yield* deliverNew(stream, group, delivery, reading.isSettled)
       : yield* repeat(stream, group, delivery, readId(id));
-    // Who waits asks again and again: only what changes is written.
+    // The retries of a blocked client carry BLOCK. They must not write, since each write wakes the clients that wait for the stream.
+    if (reading.blockAt.length === 0 && nowMs - consumer.seenMs >= SEEN_RESOLUTION_MS) consumer.seenMs = nowMs;
     if (entries.length > 0) [consumer.seenMs, consumer.activeMs] = [nowMs, nowMs];
     group.save();
     yield* stream.save();
@@ -253,13 +273,16 @@ function readCommand(row: CourseRow): Command {
     run: async (client, args) => {
       const reading = readingIn(command.name, args);
       const { waitMs, keys, group } = reading;
-      if (waitMs === undefined || client.isExecuting) return runCourse(client, command, args);
+      const withoutBlock = (all: readonly Buffer[]): readonly Buffer[] =>
+        all.filter((_, i) => !reading.blockAt.includes(i));
+      if (waitMs === undefined || client.isExecuting) return runCourse(client, command, withoutBlock(args));
       const words = await withIds(client, args, reading);
+      const attempt = (): Promise<Reply> => runCourse(client, command, withoutBlock(words));
       const take = (): Promise<Reply> => runCourse(client, command, words);
       // Consumers of a group share the entries, all others get each.
       const kind = group && `group ${group[0].toString('latin1')}`;
-      const ofGroup = kind === undefined ? {} : { kind, gone: GONE };
-      return takeOrWait(client, keys, { waitMs, group: 'stream', attempt: take, take, ...ofGroup });
+      const ofGroup = kind === undefined ? {} : ({ kind, needsKeys: true } as const);
+      return takeOrWait(client, keys.filter(isStorableKey), { waitMs, group: 'stream', attempt, take, ...ofGroup });
     },
   });
   return command;
@@ -269,7 +292,8 @@ export const READ_COMMANDS: readonly Command[] = [
   readCommand({
     ...{ name: 'xread', arity: -4, flags: ['readonly', 'blocking', 'movablekeys'], since: '5.0.0' },
     usage: '[COUNT count] [BLOCK milliseconds] STREAMS key [key ...] id [id ...]',
-    summary: 'What streams have behind the entries with those names; $: behind the last one. BLOCK waits for it',
+    summary:
+      'What streams have behind the entries with those names; $: behind the last one; +: the last one. BLOCK waits for it',
     course: read,
   }),
   readCommand({

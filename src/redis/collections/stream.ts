@@ -35,11 +35,12 @@ const SLAB = new ByteSlab();
 /** The last name that a stream has given, by its state. */
 export const lastIdIn = (state: Uint8Array | null | undefined): bigint => (state ? idIn(state) : 0n);
 
-/** The content stamp in the state of a stream; empty if it has none. Returns a view. */
-export function stampIn(state: Uint8Array): Uint8Array {
+/** A copy of the content stamp in the state of a stream; undefined if it has none. */
+export function stampIn(state: Uint8Array | null | undefined): Uint8Array | undefined {
+  if (!state) return undefined;
   const reader = new ByteReader(state.subarray(2 * ID_BYTES));
   reader.varint();
-  return reader.raw(reader.remaining);
+  return reader.remaining === 0 ? undefined : Uint8Array.from(reader.raw(reader.remaining));
 }
 
 export const entryBytes = ({ content }: Entry): number => content.reduce((sum, { length }) => sum + length, ID_BYTES);

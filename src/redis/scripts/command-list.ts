@@ -1,15 +1,17 @@
 /** The commands of a transaction, one after the other on a copy of their keys. */
-import { EMPTY_BYTES } from '../../base/bytes.js';
+import { bytesEqual, EMPTY_BYTES } from '../../base/bytes.js';
 import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
+import { valuesIn } from '../../store/hashes/hash-answers.js';
 import type { PinnedValue } from '../../store/requests.js';
 import type { ScriptAnswer } from '../../store/scripts.js';
 import type { KeyWatch } from '../../store/watch/key-watch.js';
+import { stampIn, STATE_NAME } from '../collections/stream.js';
 import { writtenInPieces } from '../large-replies.js';
 import type { Paced } from '../pacing.js';
 import { type Protocol, type Reply, replyBytes, type ReplySink, writeReply } from '../replies.js';
 import { commandInTurns, commandWithin, type CommandsWithin, readWithin } from './commands-within.js';
-import { type CommandList, encodeReplies } from './program.js';
+import { type CommandList, encodeReplies, type WatchedKey } from './program.js';
 
 /** What an answer takes beside its replies, at most. */
 const ANSWER_OVERHEAD_BYTES = 64 * 1024;
@@ -56,7 +58,17 @@ export function* runCommandsInTurns(within: CommandsWithin, list: CommandList, w
 const buffersOf = (words: readonly Uint8Array[]): Buffer[] => words.map((word) => Buffer.from(word));
 
 function isOutdated(within: CommandsWithin, { watched, yields = [] }: CommandList, watch?: KeyWatch): boolean {
-  return !watched.every((seen) => within.draft.isUnchanged(seen)) || isSpokenFor(within, yields, watch);
+  return !watched.every((seen) => isUnchanged(within, seen)) || isSpokenFor(within, yields, watch);
+}
+
+function isUnchanged({ draft }: CommandsWithin, watched: WatchedKey): boolean {
+  if (watched.stamp === undefined) return draft.isUnchanged(watched);
+  const { key } = watched;
+  const found = draft.carryOut({ type: 'inspect', key });
+  const state = draft.carryOut({ type: 'get', key, hash: { type: 'fields', names: [STATE_NAME], of: 'stream' } });
+  if (found.type !== 'inspect' || state.type !== 'get') return false;
+  const stamp = stampIn(valuesIn(state.value, 1)[0]);
+  return stamp !== undefined && bytesEqual(stamp, watched.stamp) && found.expiresAtMs === watched.expiresAtMs;
 }
 
 /** @param maxBytes what the link to the asking node carries */

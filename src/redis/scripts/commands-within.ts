@@ -9,6 +9,7 @@ import { nameOf } from '../../store/databases.js';
 import type { BuiltKeys } from '../../store/scripts.js';
 import {
   checkKey,
+  isStorableKey,
   isWrite,
   type KeyEvent,
   type KeyReply,
@@ -25,6 +26,7 @@ import { failureReply } from '../outcomes.js';
 import type { Paced } from '../pacing.js';
 import { type Course, type CourseContext, goThrough, goThroughPaced, type Plan, tellReplies } from '../plan.js';
 import { OK, type Reply, replyBytes } from '../replies.js';
+import { mayCreateKeys } from '../unstorable-keys.js';
 import { witness } from './command-events.js';
 import type { KeyLists } from './key-lists.js';
 import type { OnWrite } from './memory-claim.js';
@@ -163,7 +165,7 @@ function carryOut(within: CommandsWithin, plan: Plan): Reply {
 
 function follow(within: CommandsWithin, command: Command, args: readonly Buffer[], course: Course): Reply {
   const { events, onPause } = within;
-  if (events === undefined) return goThrough(course, (request) => askDeclared(within, request), onPause);
+  if (events === undefined) return goThrough(course, (request) => askDeclared(within, request, command), onPause);
   const { carryOut: ask, onReply } = witnessed(within, command, args);
   return onReply(goThrough(course, ask, onPause));
 }
@@ -189,7 +191,7 @@ function witnessed(within: CommandsWithin, command: Command, args: readonly Buff
   return {
     carryOut(request) {
       if (isWrite(request)) written.add(textOf(request.key));
-      return askDeclared(within, request);
+      return askDeclared(within, request, command);
     },
     onReply(reply) {
       events?.push(...(eventsBy?.(reply) ?? []));
@@ -214,7 +216,8 @@ export function readWithin(within: CommandsWithin, name: string, args: readonly 
   }
 }
 
-function askDeclared(within: CommandsWithin, request: KeyRequest): KeyReply {
+function askDeclared(within: CommandsWithin, request: KeyRequest, command?: Command): KeyReply {
+  if (command !== undefined && !isStorableKey(request.key) && mayCreateKeys(command)) checkKey(request.key);
   requireUsable(within, request.key);
   return carryOutOne(within, request);
 }
@@ -269,10 +272,8 @@ function select({ scope }: CommandsWithin, [index]: readonly Buffer[]): Reply {
 
 /** One that a script has built has to lie with those that it declares, and is held against the rights of its user. @throws CommandError, KeyNeeded */
 function requireUsable({ keys, scope }: CommandsWithin, key: Uint8Array): void {
-  if (scope !== undefined && mayUseKey(scope, nameOf(key))) {
-    checkKey(key);
-    if (scope.isHere(key)) return;
-  }
+  if (!isStorableKey(key)) return;
+  if (scope !== undefined && mayUseKey(scope, nameOf(key)) && scope.isHere(key)) return;
   if (keys.has(textOf(key))) return;
   const name = Buffer.from(nameOf(key)).toString().slice(0, 200);
   if (scope === undefined) {

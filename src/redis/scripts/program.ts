@@ -30,6 +30,14 @@ export interface ScriptScope {
   readonly prefixes: readonly Uint8Array[];
   /** For its calls of KEYS (key-lists.ts). */
   readonly lists?: readonly KeyList[] | undefined;
+  /** Declared keys that are empty or too long to be sent as keys; `declared` does not count them. From cluster version 7 on. */
+  readonly unstorable?: readonly UnstorableKey[] | undefined;
+}
+
+export interface UnstorableKey {
+  /** Its position in KEYS, counted from 0. */
+  readonly place: number;
+  readonly name: Uint8Array;
 }
 
 export interface KeyList {
@@ -44,7 +52,8 @@ export function encodeProgram(program: Program): Uint8Array {
 
 function encoded({ text, args, protocol, scope }: Omit<Program, 'mayPublish'>, sign: number): Uint8Array {
   const writer = new ByteWriter(args.reduce((sum, arg) => sum + arg.length + 5, text.length + 16));
-  writer.uint8(sign + protocol + (scope === undefined ? 0 : SCOPE_SIGN + (scope.lists ? KEY_LISTS_SIGN : 0)));
+  const extras = (scope?.lists ? KEY_LISTS_SIGN : 0) + (scope?.unstorable ? UNSTORABLE_SIGN : 0);
+  writer.uint8(sign + protocol + (scope === undefined ? 0 : SCOPE_SIGN + extras));
   if (scope !== undefined) {
     const { database, isCluster, declared, prefixes } = scope;
     writer
@@ -53,6 +62,8 @@ function encoded({ text, args, protocol, scope }: Omit<Program, 'mayPublish'>, s
       .varint(prefixes.length);
     for (const prefix of prefixes) writer.lengthAndBytes(prefix);
     if (scope.lists !== undefined) writeKeyLists(writer, scope.lists);
+    if (scope.unstorable !== undefined) writer.varint(scope.unstorable.length);
+    for (const { place, name } of scope.unstorable ?? []) writer.varint(place).lengthAndBytes(name);
   }
   writer.lengthAndBytes(text).varint(args.length);
   for (const arg of args) writer.lengthAndBytes(arg);
@@ -67,9 +78,14 @@ function writeKeyLists(writer: ByteWriter, lists: readonly KeyList[]): void {
   }
 }
 
+export interface WatchedKey extends SeenKey {
+  /** The content stamp of a stream (collections/stream.ts), which is compared instead of the version. From cluster version 7 on. */
+  readonly stamp?: Uint8Array;
+}
+
 export interface CommandList {
   /** Nothing is done unless they are still so. */
-  readonly watched: readonly SeenKey[];
+  readonly watched: readonly WatchedKey[];
   /** Nor if what these have is needed for clients that wait for them. From cluster version 5 on. */
   readonly yields?: readonly Uint8Array[] | undefined;
   /** Each with its name in front. */
@@ -79,6 +95,7 @@ export interface CommandList {
 }
 
 /** Are added to the protocol. */
+const UNSTORABLE_SIGN = 4;
 const KEY_LISTS_SIGN = 8;
 const LIST_SIGN = 16;
 const PUBLISHES_SIGN = 32;
@@ -101,6 +118,9 @@ export function encodeCommands({ watched, yields = [], commands, protocol }: Com
     writer.varint(words.length);
     for (const word of words) writer.lengthAndBytes(word);
   }
+  if (watched.some(({ stamp }) => stamp !== undefined)) {
+    for (const { stamp = EMPTY_BYTES } of watched) writer.lengthAndBytes(stamp);
+  }
   return encoded({ text: LIST_TEXT, args: [writer.finish(), ...yields], protocol }, LIST_SIGN);
 }
 
@@ -108,7 +128,7 @@ export function encodeCommands({ watched, yields = [], commands, protocol }: Com
 export function decodeProgram(bytes: Uint8Array): Program | CommandList {
   const reader = new ByteReader(bytes);
   const sign = reader.uint8();
-  const protocol = sign % KEY_LISTS_SIGN === 3 ? 3 : 2;
+  const protocol = sign % UNSTORABLE_SIGN === 3 ? 3 : 2;
   const scope = (sign & SCOPE_SIGN) === 0 ? {} : { scope: scopeIn(reader, sign) };
   const text = reader.lengthAndBytes();
   const args = listIn(reader, bytesIn);
@@ -116,10 +136,15 @@ export function decodeProgram(bytes: Uint8Array): Program | CommandList {
   const mayPublish = (sign & PUBLISHES_SIGN) !== 0;
   if ((sign & LIST_SIGN) === 0) return { text, args, protocol, mayPublish, ...scope };
   const list = new ByteReader(args[0] ?? EMPTY_BYTES);
-  const watched = listIn(list, seenIn);
+  const seen = listIn(list, seenIn);
   const commands = listIn(list, () => listIn(list, bytesIn));
+  const watched = list.remaining === 0 ? seen : seen.map((each) => withStamp(each, list.lengthAndBytes()));
   list.end();
   return { watched, commands, protocol, ...(args.length > 1 && { yields: args.slice(1) }) };
+}
+
+function withStamp(seen: SeenKey, stamp: Uint8Array): WatchedKey {
+  return stamp.length === 0 ? seen : { ...seen, stamp };
 }
 
 function scopeIn(reader: ByteReader, sign: number): ScriptScope {
@@ -131,7 +156,12 @@ function scopeIn(reader: ByteReader, sign: number): ScriptScope {
     declared: reader.varint(),
     prefixes: listIn(reader, bytesIn),
     lists: (sign & KEY_LISTS_SIGN) === 0 ? undefined : listIn(reader, keyListIn),
+    unstorable: (sign & UNSTORABLE_SIGN) === 0 ? undefined : listIn(reader, unstorableKeyIn),
   };
+}
+
+function unstorableKeyIn(reader: ByteReader): UnstorableKey {
+  return { place: reader.varint(), name: reader.lengthAndBytes() };
 }
 
 function keyListIn(reader: ByteReader): KeyList {

@@ -423,10 +423,9 @@ export class ScriptRunner implements ScriptEngine {
         return whole(yield* commandInTurns(within, words));
       },
     };
-    interpreter.setGlobal(
-      'KEYS',
-      new LuaTable(declared.map((key, i) => texts[i]?.slice(key.length - nameOf(key).length))),
-    );
+    const names = declared.map((key, i) => texts[i]?.slice(key.length - nameOf(key).length));
+    for (const { place, name: unstorable } of scope?.unstorable ?? []) names.splice(place, 0, textOf(unstorable));
+    interpreter.setGlobal('KEYS', new LuaTable(names));
     interpreter.setGlobal('ARGV', new LuaTable(args.map(textOf)));
     return { run, host: this.host };
   }

@@ -5,8 +5,10 @@ import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import type { ValueKeys } from '../commands/command.js';
 import type { Present } from '../commands/write-options.js';
+import { nameOf } from '../databases.js';
 import {
   ALWAYS,
+  checkKey,
   FOREVER,
   type GetRequest,
   type KeyRequest,
@@ -119,7 +121,7 @@ export class DraftedKey implements ValueKeys {
   checkSize(): void {
     const most = LIMITS.maxTransactionBytes;
     if (this.valueBytes <= most) return;
-    const told = `the value of ${Buffer.from(this.seen.key).toString().slice(0, 200)} has ${this.valueBytes} bytes`;
+    const told = `the value of ${Buffer.from(nameOf(this.seen.key)).toString().slice(0, 200)} has ${this.valueBytes} bytes`;
     throw new DcacheError('VALUE_TOO_LARGE', `${told}, scripts use those of at most ${most}`);
   }
 
@@ -133,7 +135,8 @@ export class DraftedKey implements ValueKeys {
     return this.find();
   }
 
-  put(_key: Uint8Array, content: Uint8Array | DraftedFields, expiresAtMs: number): number {
+  put(key: Uint8Array, content: Uint8Array | DraftedFields, expiresAtMs: number): number {
+    checkKey(key);
     this.content = content;
     this.expiresAtMs = expiresAtMs;
     this.isReplaced = true;

@@ -29,7 +29,8 @@ export const TEMPLATES = {
     HGET|HEXISTS|HSTRLEN <hash> <member>
     HMGET|HDEL <hash> <member>+
     HINCRBY <hash> <member> <index>
-    HGETALL|HKEYS|HVALS <hash>`),
+    HGETALL|HKEYS|HVALS <hash>
+    HLEN <hash>|<key>`),
   set: lines(`
     SADD <set> <member>+
     SADD|SREM|SMISMEMBER <set> <member>+

@@ -68,14 +68,19 @@ export class Workload {
     const kind = this.random.below(20);
     if (kind < 2) return this.transaction(() => this.command());
     if (kind < 4) return this.contendedTransaction();
-    if (kind < 5)
-      return [['WATCH', this.key('string')], this.command('string'), ...this.transaction(() => this.command())];
+    if (kind < 5) return this.watchedTransaction();
     return [kind < 7 ? this.script() : this.command()];
   }
 
   private transaction(command: () => Words): readonly Words[] {
     const queued = Array.from({ length: this.random.between(1, 5) }, command);
     return [['MULTI'], ...queued, [this.random.chance(1, 20) ? 'DISCARD' : 'EXEC']];
+  }
+
+  /** A transaction that watches the key of a command which comes between WATCH and MULTI. */
+  private watchedTransaction(): readonly Words[] {
+    const between = this.command(this.pick(['string', this.families.includes('stream') ? 'stream' : 'string']));
+    return [['WATCH', ...this.namedKeys], between, ...this.transaction(() => this.command())];
   }
 
   /** A transaction behind a queue of commands for the same few keys. */

@@ -18,7 +18,7 @@ export const OURS: Scripts = {
   ],
   'names have a byte at least': [
     ["SET '' x", '-ERR the key is empty; a key has 1 to 65536 bytes'],
-    ["GET ''", '-ERR the key is empty; a key has 1 to 65536 bytes'],
+    ["GET ''", '$-1'],
   ],
   'what newer clients send first, and those of clusters': [
     ['CLIENT SETINFO LIB-NAME some-client', '+OK'],

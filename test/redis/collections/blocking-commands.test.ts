@@ -131,7 +131,7 @@ test('each reader of a stream is told of an entry, and one consumer of a group',
   const last = consumer.ask('XREADGROUP', 'GROUP', 'g', 'a', 'BLOCK', '0', 'STREAMS', 's', '>');
   await untilWaiting(1);
   await other.ask('DEL', 's');
-  expect(await last).toBe('-UNBLOCKED the stream key no longer exists\r\n');
+  expect(await last).toBe("-NOGROUP No such key 's' or consumer group 'g' in XREADGROUP with GROUP option\r\n");
 });
 
 test('what is sent behind it is done afterwards, and in a transaction nothing waits', async () => {
