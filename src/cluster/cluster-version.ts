@@ -39,7 +39,7 @@ export const CLUSTER_VERSIONS = [
       'shutdown images that stay valid after a handover',
       'the offset between log time and wall clock',
       'indexed consumer groups, delivery limits and a memory reserve for consumers',
-      'content stamps of watched streams, and empty keys that scripts declare',
+      'content stamps of watched streams, empty keys that scripts declare, and scripts within transactions',
     ].join('; '),
   },
 ] as const satisfies readonly ClusterVersion[];
@@ -80,6 +80,8 @@ export const DEPARTURE_CLUSTER_VERSION = 7;
 export const CONSUMERS_CLUSTER_VERSION = 7;
 /** From here on a script may declare keys that are empty or too long to be stored. */
 export const UNSTORABLE_KEYS_CLUSTER_VERSION = 7;
+/** From here on the list of commands of a transaction may contain scripts. */
+export const LISTED_SCRIPTS_CLUSTER_VERSION = 7;
 export const NEWEST_CLUSTER_VERSION: number = Math.max(...CLUSTER_VERSIONS.map(({ version }) => version));
 
 export function releaseOf(clusterVersion: number): string {

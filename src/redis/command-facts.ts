@@ -58,6 +58,8 @@ export interface CommandFacts {
    * elements, and `wholeCount` takes the rest in further steps.
    */
   readonly delivers?: 'upToCount' | 'wholeCount';
+  /** Whether it reads keys whose names it builds from a pattern. May throw a CommandError. */
+  readonly buildsKeys?: (args: readonly Buffer[]) => boolean;
   /** Of one with a course that is about other keys than those among its words. */
   readonly keysOf?: (args: readonly Buffer[]) => readonly Buffer[];
 }

@@ -9,15 +9,16 @@ import { isStorableKey, type Script } from '../store/requests.js';
 import { KeyNeeded, type ScriptAnswer, type ScriptEngine } from '../store/scripts.js';
 import { mayUseChannel } from '../links/pubsub/rights.js';
 import { arg, CommandError, crossSlot, int64, NO_KEYS, word, type Command, type CommandFlag } from './command.js';
+import { keysAmong } from './keys-among.js';
 import { forEachKey } from './many-keys.js';
 import { failureReply } from './outcomes.js';
 import { askWithRetries, possibleRetries } from './program-retries.js';
 import { runInTurn } from './programs-in-turn.js';
-import type { RedisClient } from './redis-client.js';
+import type { QueuedCommand, RedisClient } from './redis-client.js';
 import { CHANNEL_NOT_ALLOWED } from './pubsub-commands.js';
 import { errorReply, OK, type Reply } from './replies.js';
 import { makeLists, wantedLists } from './scripts/key-lists.js';
-import { encodeProgram, type KeyList, type ScriptScope } from './scripts/program.js';
+import { encodeProgram, type KeyList, listedScript, type ScriptScope } from './scripts/program.js';
 import { messagesIn } from './scripts/published.js';
 
 const FLAGS: readonly CommandFlag[] = ['noscript', 'stale', 'movablekeys'];
@@ -117,17 +118,58 @@ async function run(call: Call, text: Buffer, ask?: Ask): Promise<Reply> {
   }
 }
 
+function scopeOf({ client, database, keys, listed, unstorable }: Call): ScriptScope {
+  const prefixes = client.visitor.user?.prefixes ?? [];
+  const isCluster = client.node.owners !== undefined;
+  return { database, isCluster, declared: keys.length, prefixes, lists: listed?.lists, unstorable };
+}
+
+/** A script as a part of an atomic transaction. */
+export interface ListedCall {
+  /** Its entry in the list of commands. */
+  readonly words: readonly Uint8Array[];
+  readonly keys: readonly Buffer[];
+  readonly readsOnly: boolean;
+}
+
+function listedCall(call: Call, text: Buffer): ListedCall {
+  const { client, keys, args, readsOnly } = call;
+  const program = encodeProgram({ text, args, protocol: client.protocol, scope: scopeOf(call) });
+  return { words: listedScript({ program, readsOnly }, keys), keys, readsOnly };
+}
+
+/**
+ * A queued EVAL or one of its variants as a part of an atomic transaction; undefined if the script may publish.
+ * @param database the one that was selected when it was queued
+ * @throws CommandError
+ */
+export async function listedEval(
+  client: RedisClient,
+  { command, args }: QueuedCommand,
+  database: number,
+): Promise<ListedCall | undefined> {
+  const call = { ...callOf(client, args, command.name.endsWith('_ro')), database };
+  const { texts } = client.node.scripts;
+  const digest = command.name.startsWith('evalsha') ? digestOf(arg(args, 0)) : texts.add(arg(args, 0));
+  const text = texts.find(digest) ?? (await findElsewhere(client, digest));
+  if (text === undefined) throw new CommandError(NO_SCRIPT);
+  return factsOf(text).mayPublish ? undefined : listedCall(call, text);
+}
+
+const CALL_ONE_COMMAND = Buffer.from('return redis.pcall(unpack(ARGV))');
+
+/** A queued command that builds key names, as SORT with BY does. It needs the scope of a script. Its keys carry their database already. */
+export function listedKeyBuilder(client: RedisClient, { command, args }: QueuedCommand): ListedCall {
+  const keys = keysAmong(command, args).filter(isStorableKey);
+  const readsOnly = !command.flags.includes('write') || !mayWrite(client);
+  const words = [Buffer.from(command.name), ...args];
+  return listedCall({ client, database: 0, keys, unstorable: undefined, args: words, readsOnly }, CALL_ONE_COMMAND);
+}
+
 async function execute(call: Call, text: Buffer, ask?: Ask): Promise<Uint8Array> {
-  const { client, database, keys, args, readsOnly } = call;
+  const { client, keys, args, readsOnly } = call;
   const { owners, service, scripts } = client.node;
-  const scope: ScriptScope = {
-    database,
-    isCluster: owners !== undefined,
-    declared: keys.length,
-    prefixes: client.visitor.user?.prefixes ?? [],
-    lists: call.listed?.lists,
-    unstorable: call.unstorable,
-  };
+  const scope = scopeOf(call);
   const { protocol } = client;
   const { digest, mayPublish } = factsOf(text);
   const scriptWith = (sent: Uint8Array): Script => {

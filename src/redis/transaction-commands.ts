@@ -5,6 +5,7 @@
 import { EMPTY_BYTES } from '../base/bytes.js';
 import { DcacheError } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
+import { LISTED_SCRIPTS_CLUSTER_VERSION } from '../cluster/cluster-version.js';
 import { isStorableKey, isWrite, type KeyReply, type KeyRequest, type SeenKey } from '../store/requests.js';
 import { NOT_YET } from '../service/by-old-requests.js';
 import { ALL_KEYS, CommandError, crossSlot, mustGoAlone, NO_KEYS, type Command, type CommandFlag } from './command.js';
@@ -18,6 +19,7 @@ import { tellReplies, type Plan } from './plan.js';
 import { NO_RETRIES, possibleRetries, type Retries } from './program-retries.js';
 import type { QueuedCommand, RedisClient, RedisNode, Transaction } from './redis-client.js';
 import { errorReply, OK, releaseRedisReply, type Reply } from './replies.js';
+import { type ListedCall, listedEval, listedKeyBuilder } from './script-commands.js';
 import type { WatchedKey } from './scripts/program.js';
 import { routingKeys } from './unstorable-keys.js';
 import { isSameAsWatched, seeKey } from './watched-keys.js';
@@ -48,7 +50,9 @@ export function enqueue(node: RedisNode, transaction: Transaction, queued: Queue
 }
 
 /** It asks the store nothing. */
-const isOfConnection = ({ command: { group } }: QueuedCommand): boolean => group === 'connection' || group === 'pubsub';
+const isOfConnection = ({ command: { group, name } }: QueuedCommand): boolean =>
+  group === 'connection' || group === 'pubsub' || ['unwatch', 'wait', 'waitaof'].includes(name);
+const isEval = ({ command }: QueuedCommand): boolean => command.name.startsWith('eval');
 const writes = ({ command }: QueuedCommand): boolean => command.flags.includes('write');
 /** Nothing may overtake it, nor be overtaken by it. */
 const goesAlone = (queued: QueuedCommand | undefined): boolean =>
@@ -69,6 +73,8 @@ interface Step {
   /** Of a command that has a course: its keys. */
   readonly keys: readonly Buffer[] | undefined;
   readonly plan?: Plan;
+  /** Of one that runs as a script. */
+  readonly listed?: ListedCall;
   readonly reply?: Reply;
 }
 
@@ -82,17 +88,43 @@ function stepOf(queued: QueuedCommand): Step {
   }
 }
 
+/**
+ * Turns into scripts of the transaction what cannot be one of its commands: those that build key names and, after WATCH, EVAL. Without
+ * WATCH an EVAL runs by itself, so that it may use keys of another slot.
+ */
+async function withScripts(client: RedisClient, steps: readonly Step[], isWatched: boolean): Promise<readonly Step[]> {
+  const all: Step[] = [];
+  let { database } = client;
+  for (const step of steps) {
+    const { queued } = step;
+    const { command, args } = queued;
+    if (command.name === 'select') database = databaseBehind(client.node, database, args);
+    try {
+      let listed = command.buildsKeys?.(args) === true ? listedKeyBuilder(client, queued) : undefined;
+      if (isWatched && isEval(queued)) listed = await listedEval(client, queued, database);
+      all.push(listed === undefined ? step : { queued, keys: listed.keys, listed });
+    } catch (error) {
+      if (!(error instanceof CommandError)) throw error;
+      all.push({ queued, keys: [], reply: failureReply(error, false) });
+    }
+  }
+  return all;
+}
+
 async function execute(client: RedisClient): Promise<Reply> {
   const { queued, isBroken, watched } = end(client, 'EXEC');
   if (isBroken) throw new CommandError('EXECABORT Transaction discarded because of previous errors.');
   // Too many for one step: even to plan them all at once would hold everybody up.
   if (watched.length === 0 && queued.length > LIMITS.maxTransactionRequests) return inOrder(client, queued);
-  const steps = queued.length > ITEMS_A_PIECE ? await new Pace().through(mapPaced(queued, stepOf)) : queued.map(stepOf);
-  const requests = steps.flatMap(({ plan }) => plan?.requests ?? []);
-  const isAboutKeys = queued.every(
-    (each) => (each.command.plan ?? each.command.course) !== undefined || isOfConnection(each),
-  );
+  const plain = queued.length > ITEMS_A_PIECE ? await new Pace().through(mapPaced(queued, stepOf)) : queued.map(stepOf);
   const { service } = client.node;
+  const hasScripts = queued.some((each) => each.command.buildsKeys !== undefined || isEval(each));
+  const mayList = hasScripts && service.hasVersion(LISTED_SCRIPTS_CLUSTER_VERSION);
+  const steps = mayList ? await withScripts(client, plain, watched.length > 0) : plain;
+  const requests = steps.flatMap(({ plan }) => plan?.requests ?? []);
+  const isAboutKeys = steps.every(
+    (step) => (step.queued.command.plan ?? step.keys) !== undefined || isOfConnection(step.queued),
+  );
   const keys = [...[...watched, ...requests].map(({ key }) => key), ...steps.flatMap((each) => each.keys ?? [])];
   const areTogether = service.areTogether(routingKeys(keys));
   const [first] = requests;
@@ -110,7 +142,7 @@ async function execute(client: RedisClient): Promise<Reply> {
   }
   if (watched.length > 0) {
     // What is seen unchanged now may be changed before the first write.
-    const changes = !isAboutKeys || queued.some(writes);
+    const changes = !isAboutKeys || queued.some((each) => writes(each) || isEval(each));
     if (changes && !service.hasTransactions) throw new CommandError(`ERR ${NOT_YET}`);
     if (changes) throw areTogether ? onlyKeys() : crossSlot(client.node.owners);
     if (!(await areUnchanged(client, watched))) return NOTHING_DONE;
@@ -130,8 +162,10 @@ async function whereKeysAre(
   watched: readonly WatchedKey[],
 ): Promise<Reply | undefined> {
   const isAsked = ({ queued, reply }: Step): boolean => !isOfConnection(queued) && reply === undefined;
-  const commands = steps.filter(isAsked).map(({ queued: { command, args } }) => [Buffer.from(command.name), ...args]);
-  const readsOnly = !steps.some(({ queued }) => writes(queued));
+  const commands = steps
+    .filter(isAsked)
+    .map(({ queued: { command, args }, listed }) => listed?.words ?? [Buffer.from(command.name), ...args]);
+  const readsOnly = !steps.some(({ queued, listed }) => writes(queued) || listed?.readsOnly === false);
   const list = { watched, commands, readsOnly };
   const retries = retriesFor(client, steps, watched.length > 0);
   const answer = await client.requests.alone((ask) => carryOutAtOnce(client, ask, keys, list, retries));
@@ -156,6 +190,7 @@ async function whereKeysAre(
 /** Only the transactions of consumers are retried. Without WATCH, one whose pops are too large runs command by command instead of popping less. */
 function retriesFor({ node }: RedisClient, steps: readonly Step[], isWatched: boolean): Retries {
   const kinds = new Set(steps.flatMap(({ queued }) => (writes(queued) ? (queued.command.delivers ?? []) : [])));
+  if (steps.some(({ queued, listed }) => listed !== undefined && isEval(queued))) kinds.add('upToCount');
   // Nodes that know no delivery limits cannot run a transaction in time slices either.
   if (kinds.size === 0 || !possibleRetries(node.service).mayLimit) return NO_RETRIES;
   return { maySlice: true, mayLimit: isWatched || !kinds.has('wholeCount') };

@@ -159,3 +159,35 @@ test('the connection commands of Redis 7.2 and 7.4 are known', async () => {
   vi.spyOn(performance, 'now').mockReturnValue(performance.now() + 200_000_000);
   expect(await last('CLIENT KILL MAXAGE 100000')).toBe(1);
 });
+
+describe('a transaction', () => {
+  const increment = ['EVAL', "return redis.call('INCR', KEYS[1])", '1', 'k'];
+
+  test('runs scripts after WATCH, in one request and in the database that each was queued for', async () => {
+    const built = ['EVAL', "return redis.call('GET', 'k')", '0'];
+    const unknown = `EVALSHA ${'0'.repeat(40)} 0`;
+    await last('WATCH k');
+    const answer = vi.spyOn(cache, 'answer');
+    const replies = await last('MULTI', 'SET k 5', increment, built, unknown, 'UNWATCH', 'SELECT 10', built, 'EXEC');
+    expect(replies).toEqual(['OK', 6, '6', error('NOSCRIPT'), 'OK', 'OK', null]);
+    expect(answer).toHaveBeenCalledOnce();
+  });
+
+  test('runs no script if a watched key has changed, and lets a read-only one write nothing', async () => {
+    expect(await last('WATCH k', 'SET k 1', 'MULTI', increment, 'EXEC')).toBeNull();
+    const readOnly = increment.with(0, 'EVAL_RO');
+    expect(await last('WATCH k', 'MULTI', readOnly, 'INCR k', 'EXEC')).toEqual([error('ERR Write commands'), 2]);
+  });
+
+  test('does nothing if a script in it is stopped', async () => {
+    for (const script of ['while true do end', "return redis.call('KEYS', '*')"]) {
+      expect(await last('WATCH k', 'MULTI', increment, ['EVAL', script, '0'], 'EXEC')).toContain('nothing is done');
+    }
+    expect(await last('EXISTS k')).toBe(0);
+  });
+
+  test('sorts by other keys', async () => {
+    await last('RPUSH l 1 2', 'MSET w1 2 w2 1');
+    expect(await last('MULTI', 'SORT l BY w* GET # GET x*', 'LLEN l', 'EXEC')).toEqual([['2', null, '1', null], 2]);
+  });
+});

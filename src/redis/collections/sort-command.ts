@@ -172,7 +172,10 @@ function sorting(
 ): Command {
   const command: Command = courseCommand('generic', {
     ...row,
-    ...{ arity: -2, keys: ONE_KEY, course },
+    arity: -2,
+    keys: ONE_KEY,
+    course,
+    buildsKeys: readsOthers,
     run: async (client, args): Promise<Reply> =>
       readsOthers(args)
         ? client.requests.alone((ask) => oneByOne(ask, course(args), client.protocol))

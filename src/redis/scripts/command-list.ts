@@ -3,7 +3,7 @@ import { bytesEqual, EMPTY_BYTES } from '../../base/bytes.js';
 import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import { valuesIn } from '../../store/hashes/hash-answers.js';
-import type { PinnedValue } from '../../store/requests.js';
+import type { PinnedValue, Script } from '../../store/requests.js';
 import type { ScriptAnswer } from '../../store/scripts.js';
 import type { KeyWatch } from '../../store/watch/key-watch.js';
 import { stampIn, STATE_NAME } from '../collections/stream.js';
@@ -11,19 +11,24 @@ import { writtenInPieces } from '../large-replies.js';
 import type { Paced } from '../pacing.js';
 import { type Protocol, type Reply, replyBytes, type ReplySink, writeReply } from '../replies.js';
 import { commandInTurns, commandWithin, type CommandsWithin, readWithin } from './commands-within.js';
-import { type CommandList, encodeReplies, type WatchedKey } from './program.js';
+import { type CommandList, encodeReplies, listedScriptIn, type WatchedKey } from './program.js';
 
 /** What an answer takes beside its replies, at most. */
 const ANSWER_OVERHEAD_BYTES = 64 * 1024;
 const COMMANDS_A_SLICE = 64;
 
-export function runCommands(within: CommandsWithin, list: CommandList, watch?: KeyWatch): ScriptAnswer {
+export interface ListWithin extends CommandsWithin {
+  /** Runs a script on the same draft, and returns its encoded reply. */
+  readonly runScript: (script: Script, keys: readonly Uint8Array[]) => Uint8Array;
+}
+
+export function runCommands(within: ListWithin, list: CommandList, watch?: KeyWatch): ScriptAnswer {
   try {
     if (isOutdated(within, list, watch)) return { told: encodeReplies('changed'), isStopped: false };
     let left: number = LIMITS.maxTransactionBytes;
     const replies: Uint8Array[] = [];
     for (const words of list.commands) {
-      const reply = commandWithin(within, buffersOf(words));
+      const reply = scriptReply(within, words) ?? commandWithin(within, buffersOf(words));
       left -= replyBytes(reply);
       if (left < 0) return tooLarge();
       replies.push(written(reply, list.protocol));
@@ -36,13 +41,13 @@ export function runCommands(within: CommandsWithin, list: CommandList, watch?: K
 }
 
 /** The same in time slices. The replies of consumer commands are bounded by the delivery quota instead. */
-export function* runCommandsInTurns(within: CommandsWithin, list: CommandList, watch?: KeyWatch): Paced<ScriptAnswer> {
+export function* runCommandsInTurns(within: ListWithin, list: CommandList, watch?: KeyWatch): Paced<ScriptAnswer> {
   try {
     if (isOutdated(within, list, watch)) return { told: encodeReplies('changed'), isStopped: false };
     let bytes = 0;
     const replies: Uint8Array[] = [];
     for (const words of list.commands) {
-      const reply = yield* commandInTurns(within, buffersOf(words));
+      const reply = scriptReply(within, words) ?? (yield* commandInTurns(within, buffersOf(words)));
       bytes += replyBytes(reply);
       if (bytes > LIMITS.maxTransactionBytes + within.quota.bytes) return tooLarge();
       replies.push(written(yield* writtenInPieces(reply, list.protocol), list.protocol));
@@ -53,6 +58,12 @@ export function* runCommandsInTurns(within: CommandsWithin, list: CommandList, w
     if (error instanceof DcacheError && error.code === 'VALUE_TOO_LARGE') return tooLarge();
     throw error;
   }
+}
+
+/** Returns undefined if the words are those of a command. */
+function scriptReply({ runScript }: ListWithin, words: readonly Uint8Array[]): Reply | undefined {
+  const listed = listedScriptIn(words);
+  return listed && { type: 'written', bytes: runScript(listed.script, listed.keys) };
 }
 
 const buffersOf = (words: readonly Uint8Array[]): Buffer[] => words.map((word) => Buffer.from(word));

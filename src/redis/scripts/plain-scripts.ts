@@ -47,6 +47,6 @@ export class PlainScripts {
 }
 
 /** Whether options of the command can name more keys, as in ZUNIONSTORE, MOVE or SORT with BY. */
-function mayUseUnlistedKeys({ name, findKeys, keysOf }: Command): boolean {
-  return findKeys !== undefined || keysOf !== undefined || name === 'sort_ro';
+function mayUseUnlistedKeys({ findKeys, keysOf, buildsKeys }: Command): boolean {
+  return findKeys !== undefined || keysOf !== undefined || buildsKeys !== undefined;
 }

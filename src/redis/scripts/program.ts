@@ -5,7 +5,7 @@
 import { ByteReader } from '../../base/byte-reader.js';
 import { ByteWriter } from '../../base/byte-writer.js';
 import { bytesEqual, EMPTY_BYTES, fromLatin1, toLatin1 } from '../../base/bytes.js';
-import type { SeenKey } from '../../store/requests.js';
+import type { Script, SeenKey } from '../../store/requests.js';
 import type { Protocol } from '../replies.js';
 
 export interface Program {
@@ -88,7 +88,7 @@ export interface CommandList {
   readonly watched: readonly WatchedKey[];
   /** Nor if what these have is needed for clients that wait for them. From cluster version 5 on. */
   readonly yields?: readonly Uint8Array[] | undefined;
-  /** Each with its name in front. */
+  /** Each with its name in front. From cluster version 7 on, also scripts (`listedScript`). */
   readonly commands: readonly (readonly Uint8Array[])[];
   /** Of the client. */
   readonly protocol: Protocol;
@@ -122,6 +122,20 @@ export function encodeCommands({ watched, yields = [], commands, protocol }: Com
     for (const { stamp = EMPTY_BYTES } of watched) writer.lengthAndBytes(stamp);
   }
   return encoded({ text: LIST_TEXT, args: [writer.finish(), ...yields], protocol }, LIST_SIGN);
+}
+
+/** A script as an entry of a list of commands: an empty name, whether it only reads, its program and its declared keys. */
+export function listedScript({ program, readsOnly }: Script, keys: readonly Uint8Array[]): readonly Uint8Array[] {
+  return [EMPTY_BYTES, Uint8Array.of(Number(readsOnly)), program, ...keys];
+}
+
+/** The inverse of `listedScript`; undefined for the words of a command. */
+export function listedScriptIn(
+  words: readonly Uint8Array[],
+): { readonly script: Script; readonly keys: readonly Uint8Array[] } | undefined {
+  const [name, flag, program] = words;
+  if (name?.length !== 0 || program === undefined) return undefined;
+  return { script: { program, readsOnly: flag?.[0] === 1 }, keys: words.slice(3) };
 }
 
 /** Views of `bytes`. @throws MalformedBytes */

@@ -2,7 +2,7 @@
  * Runs scripts on a private copy of their keys: what comes of it is a reply, and requests that carry out what they have done. Nothing is changed
  * here. A script that raises an error has done what it did before that; one that is stopped has done nothing.
  */
-import { createHash, randomInt } from 'node:crypto';
+import { randomInt } from 'node:crypto';
 import { MalformedBytes } from '../../base/byte-reader.js';
 import { EMPTY_BYTES } from '../../base/bytes.js';
 import { DcacheError } from '../../base/errors.js';
@@ -32,6 +32,7 @@ import { DeliveryQuota, DeliveryTooLarge } from '../delivery-quota.js';
 import { ITEMS_A_PIECE } from '../pacing.js';
 import { isLarge, type Reply } from '../replies.js';
 import { commandInTurns, commandWithin, type CommandsWithin } from './commands-within.js';
+import { CompiledScripts, digestOf } from './compiled-scripts.js';
 import { KeyLists } from './key-lists.js';
 import { AnswerTooLong, errorText, luaReply } from './lua-replies.js';
 import {
@@ -46,12 +47,8 @@ import {
 import { MemoryClaim } from './memory-claim.js';
 import { type BatchedProgram, decodeBatch, encodeAllTold } from './program-batch.js';
 import { type PublishedMessage, withMessages } from './published.js';
-import { runCommandsInTurns, runCommands } from './command-list.js';
+import { type ListWithin, runCommandsInTurns, runCommands } from './command-list.js';
 import { REDIS_CONSTANTS, redisLibrary, type ScriptHost, type ScriptLog } from './redis-library.js';
-import { shebangFlags } from './shebang.js';
-
-/** Text of scripts that are kept as functions, the ones used last: as functions they take a few hundred times as much. */
-const MOST_COMPILED_BYTES = 256 * 1024;
 
 /** That commands handle in the time of a step of the machine. */
 const BYTES_A_STEP = 128;
@@ -76,12 +73,6 @@ const KEYS_A_TURN = 4_096;
 
 const TOO_MUCH: ScriptAnswer = { told: TOO_MUCH_AT_ONCE, isStopped: true };
 
-interface Compiled {
-  readonly run: LuaFunction;
-  /** Undefined if it has no shebang. */
-  readonly flags: readonly string[] | undefined;
-}
-
 export class ScriptRunner implements ScriptEngine {
   /** Who wants to hear of keys at this node. */
   watch: KeyWatch | undefined;
@@ -101,13 +92,9 @@ export class ScriptRunner implements ScriptEngine {
   /** It is there for one script, which runs in turns. */
   private isLong = false;
   private isHere: BuiltKeys = () => true;
-  /** By their text. */
-  private readonly compiled = new Map<string, Compiled>();
-  private compiledBytes = 0;
+  private readonly compiled = new CompiledScripts(this.interpreter);
   /** Items in one reply to a command of the script that runs. */
   private longestReply = 0;
-  /** Texts of these, by their digests. */
-  private readonly sources = new Map<string, string>();
   /** Of the request that runs: steps of scripts, and bytes that lists of commands handle. */
   private left = { steps: 0, bytes: 0 };
   private host: ScriptHost | undefined;
@@ -192,6 +179,7 @@ export class ScriptRunner implements ScriptEngine {
       return this.items >= MANY_ITEMS ? TOO_MUCH : stopped(`the script takes too much ${error.why} and was stopped`);
     }
     if (error instanceof KeyNeeded) throw error;
+    if (error instanceof CommandError) return stopped(error.message);
     if (error instanceof RangeError) return stopped('the script takes too much memory and was stopped');
     // A defect, which is no reason to end: the same script would end the next node as well.
     this.log.error(errorFields(error), 'a script failed');
@@ -241,7 +229,7 @@ export class ScriptRunner implements ScriptEngine {
     try {
       const decoded = decodeProgram(this.beginRequest(program.subarray(1)));
       if ('commands' in decoded) {
-        this.left.bytes = LIMITS.maxValueBytes;
+        this.left = { steps: this.bounds.steps, bytes: LIMITS.maxValueBytes };
         return yield* runCommandsInTurns(this.withinList(readsOnly, keys, 1), decoded, this.watch);
       }
       const source = textOf(decoded.text);
@@ -281,7 +269,7 @@ export class ScriptRunner implements ScriptEngine {
     const all: Uint8Array[] = [];
     let bytes = 0;
     for (const { program, readsOnly, digest, places } of batch) {
-      const source = this.sources.get(digest);
+      const source = this.compiled.sourceOf(digest);
       if (source === undefined && digest !== '') return stopped('the text of a script is not known here');
       const own = places.map((place) => keys[place]).filter((key) => key !== undefined);
       const answer = this.unlessWanting(this.runOne({ program, readsOnly: readsOnly || allRead }, own, source));
@@ -294,7 +282,7 @@ export class ScriptRunner implements ScriptEngine {
 
   faultOf(text: Uint8Array): string | undefined {
     try {
-      this.functionOf(textOf(text));
+      this.compiled.get(textOf(text));
       return undefined;
     } catch (error) {
       if (error instanceof CompileError) return compileErrorText(error);
@@ -319,7 +307,7 @@ export class ScriptRunner implements ScriptEngine {
   }
 
   /** @param weight of what the commands handle */
-  private withinList(isReadOnly: boolean, keys: readonly KeyRequest[], weight: number): CommandsWithin {
+  private withinList(isReadOnly: boolean, keys: readonly KeyRequest[], weight: number): ListWithin {
     const { table, draft, nowMs, events, quota, knowsConsumerForms: indexesGroups } = this;
     const names = new Set(keys.map(({ key }) => textOf(key)));
     const onBytes = (bytes: number, fields: number): void => {
@@ -340,7 +328,18 @@ export class ScriptRunner implements ScriptEngine {
       quota,
       indexesGroups,
       onWrite: this.claim.onListedWrite,
+      runScript: (script, declared) => this.runListedScript(script, declared),
     };
+  }
+
+  private runListedScript({ program: bytes, readsOnly }: Script, declared: readonly Uint8Array[]): Uint8Array {
+    const program = decodeProgram(bytes);
+    if ('commands' in program) throw new MalformedBytes('a list of commands contains another');
+    const keys = declared.map((key): KeyRequest => ({ type: 'get', key }));
+    const reply = this.replyOf(program, textOf(program.text), readsOnly, keys, []);
+    if (this.lists === undefined) return Buffer.from(reply, 'latin1');
+    this.lists = undefined;
+    throw new CommandError('after WATCH a script cannot call KEYS');
   }
 
   private replyOf(
@@ -376,7 +375,7 @@ export class ScriptRunner implements ScriptEngine {
     messages: PublishedMessage[],
   ): { readonly run: LuaFunction; readonly host: ScriptHost } {
     const { table, draft, nowMs, interpreter, isHere, events } = this;
-    const { run, flags } = this.functionOf(source);
+    const { run, flags } = this.compiled.get(source);
     const declared = keys.slice(0, scope?.declared).map(({ key }) => key);
     const texts = declared.map(textOf);
     const within: CommandsWithin = {
@@ -445,33 +444,6 @@ export class ScriptRunner implements ScriptEngine {
       `${messageOf(error.value, this.interpreter)} script: ${digestOf(source)}, on @user_script:${error.line}.`,
     );
   }
-
-  /** @throws CompileError, CommandError */
-  private functionOf(source: string): Compiled {
-    const { compiled } = this;
-    const known = compiled.get(source);
-    if (known !== undefined) {
-      // To the end: the first one is the one that was not used for longest.
-      compiled.delete(source);
-      compiled.set(source, known);
-      return known;
-    }
-    const most = LIMITS.maxScriptBytes;
-    if (source.length > most) {
-      throw new CommandError(`ERR the script has ${source.length} bytes, at most ${most} are allowed`);
-    }
-    const made = { flags: shebangFlags(source), run: this.interpreter.compile(source) };
-    compiled.set(source, made);
-    this.sources.set(digestOf(source), source);
-    this.compiledBytes += source.length;
-    for (const [oldest] of compiled) {
-      if (this.compiledBytes <= MOST_COMPILED_BYTES) break;
-      compiled.delete(oldest);
-      this.sources.delete(digestOf(oldest));
-      this.compiledBytes -= oldest.length;
-    }
-    return made;
-  }
 }
 
 /** As collections/collection-command.ts has. */
@@ -492,10 +464,6 @@ function fitsAnEntry({ unchanged, requests }: ReturnType<LongScript['effects']>)
     unchanged.reduce((sum, { key }) => sum + key.length, 0),
   );
   return Math.max(unchanged.length, requests.length) <= LIMITS.maxLongScriptKeys && bytes <= LIMITS.maxHashChangeBytes;
-}
-
-function digestOf(source: string): string {
-  return createHash('sha1').update(source, 'latin1').digest('hex');
 }
 
 function stopped(why: string): ScriptAnswer {

@@ -80,7 +80,11 @@ export class Workload {
   /** A transaction that watches the key of a command which comes between WATCH and MULTI. */
   private watchedTransaction(): readonly Words[] {
     const between = this.command(this.pick(['string', this.families.includes('stream') ? 'stream' : 'string']));
-    return [['WATCH', ...this.namedKeys], between, ...this.transaction(() => this.command())];
+    return [
+      ['WATCH', ...this.namedKeys],
+      between,
+      ...this.transaction(() => (this.random.chance(1, 4) ? this.script() : this.command())),
+    ];
   }
 
   /** A transaction behind a queue of commands for the same few keys. */

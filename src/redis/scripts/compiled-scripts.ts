@@ -1,0 +1,63 @@
+/** The scripts that were used last, compiled. A batch names them by their SHA-1 digest. */
+import { createHash } from 'node:crypto';
+import { LIMITS } from '../../base/limits.js';
+import type { Interpreter } from '../../lua/interpreter.js';
+import type { LuaFunction } from '../../lua/values.js';
+import { CommandError } from '../command.js';
+import { shebangFlags } from './shebang.js';
+
+/** The bound on their text: as functions they take a few hundred times as much. */
+const MOST_COMPILED_BYTES = 256 * 1024;
+
+export interface Compiled {
+  readonly run: LuaFunction;
+  /** Undefined if it has no shebang. */
+  readonly flags: readonly string[] | undefined;
+}
+
+export class CompiledScripts {
+  private readonly interpreter: Interpreter;
+  /** By their text, the least recently used one first. */
+  private readonly compiled = new Map<string, Compiled>();
+  /** Their texts by their digests. */
+  private readonly sources = new Map<string, string>();
+  private bytes = 0;
+
+  constructor(interpreter: Interpreter) {
+    this.interpreter = interpreter;
+  }
+
+  sourceOf(digest: string): string | undefined {
+    return this.sources.get(digest);
+  }
+
+  /** Compiles the script unless it is known. @throws CompileError, CommandError */
+  get(source: string): Compiled {
+    const { compiled } = this;
+    const known = compiled.get(source);
+    if (known !== undefined) {
+      compiled.delete(source);
+      compiled.set(source, known);
+      return known;
+    }
+    const most = LIMITS.maxScriptBytes;
+    if (source.length > most) {
+      throw new CommandError(`ERR the script has ${source.length} bytes, at most ${most} are allowed`);
+    }
+    const made = { flags: shebangFlags(source), run: this.interpreter.compile(source) };
+    compiled.set(source, made);
+    this.sources.set(digestOf(source), source);
+    this.bytes += source.length;
+    for (const [oldest] of compiled) {
+      if (this.bytes <= MOST_COMPILED_BYTES) break;
+      compiled.delete(oldest);
+      this.sources.delete(digestOf(oldest));
+      this.bytes -= oldest.length;
+    }
+    return made;
+  }
+}
+
+export function digestOf(source: string): string {
+  return createHash('sha1').update(source, 'latin1').digest('hex');
+}
