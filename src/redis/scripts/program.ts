@@ -207,7 +207,8 @@ const OUTCOME = { tooLarge: 0, done: 1, changed: 2, limitUnused: 4 } as const;
 
 /** Whether a script or a list of commands was stopped for its size, so that another way to run it may succeed. */
 export function isTooMuch(told: Uint8Array): boolean {
-  return told[0] === OUTCOME.tooLarge || bytesEqual(told, TOO_MUCH_AT_ONCE);
+  // The result of a script that has published begins with the same byte (published.ts), but is longer.
+  return (told.length === 1 && told[0] === OUTCOME.tooLarge) || bytesEqual(told, TOO_MUCH_AT_ONCE);
 }
 
 /** Precedes a program that has a delivery limit, behind the sign of a long script if there is one. From cluster version 7 on. */
