@@ -142,7 +142,7 @@ function* claim(args: readonly Buffer[], context: CourseContext): Course {
       yield* group.settle(id);
       continue;
     }
-    if (old === undefined ? !options.isForced : nowMs - old.deliveredMs < leastIdleMs) continue;
+    if (old === undefined ? !options.isForced : Math.max(0, nowMs - old.deliveredMs) < leastIdleMs) continue;
     const { deliveredMs, isShort } = options;
     const deliveries = options.deliveries ?? (old?.deliveries ?? 1) + (isShort ? 0 : 1);
     yield* group.deliver({ id, consumer, deliveredMs, deliveries });
@@ -187,7 +187,7 @@ function* claimOld(args: readonly Buffer[], context: CourseContext): Course {
     if (entry === undefined) {
       yield* group.settle(id);
       deleted.push(id);
-    } else if (nowMs - deliveredMs >= leastIdleMs) {
+    } else if (Math.max(0, nowMs - deliveredMs) >= leastIdleMs) {
       yield* group.deliver({ id, consumer, deliveredMs: nowMs, deliveries: deliveries + (isShort ? 0 : 1) });
       claimed.push(entry);
     }

@@ -127,3 +127,13 @@ describe.each([
     }
   });
 });
+
+test('an entry that was delivered while the clock was ahead can be listed and claimed after the correction', () => {
+  const store = storeAt(CONSUMERS_CLUSTER_VERSION);
+  for (const line of ['xadd s 1-1 f a', 'xadd s 2-1 f b', 'xgroup create s g 0']) store.line(line);
+  store.line('xreadgroup group g ann streams s >');
+  vi.spyOn(Date, 'now').mockReturnValue(Date.now() - 3_600_000);
+  expect(store.line('xpending s g - + 9')).toContain('1-1');
+  expect(store.line('xclaim s g ben 0 1-1 justid')).toContain('1-1');
+  expect(store.line('xautoclaim s g ben 0 2-1 justid')).toContain('2-1');
+});
