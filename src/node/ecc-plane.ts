@@ -41,6 +41,7 @@ export class EccPlane implements NodePlane {
   private readonly self: GroupMember;
   readonly store: ShardStore;
   readonly persistence: Persistence;
+  readonly loader: Persistence;
   private readonly linkSelf: LinkSelf;
   private readonly forwarder: LinkForwarder;
   private forwardingServer: ForwardingServer | undefined;
@@ -71,6 +72,7 @@ export class EccPlane implements NodePlane {
       heldBytes: () => this.store.storeStats.bytes,
       say: parts.say,
     });
+    this.loader = this.persistence;
     metrics.gauge('disk', { of: 'needed' }, () => this.persistence.report.neededBytes);
     metrics.gauge('disk', { of: 'free' }, () => this.persistence.report.freeBytes);
     metrics.gauge('disk', { of: 'journal' }, () => this.store.checkpoints?.journalBytes ?? 0);
@@ -80,7 +82,7 @@ export class EccPlane implements NodePlane {
       inheritance: this.persistence.inheritance,
       self: this.self,
       scheduler: eventLoopScheduler,
-      wallMs: () => Date.now(),
+      wallMs: Date.now,
       forwarder: this.forwarder,
       readGrant: leaseReader(lease),
       processorMs,
@@ -104,10 +106,6 @@ export class EccPlane implements NodePlane {
       onSnapshotWritten: (written) => void control()?.snapshotWritten(written).catch(onFailure),
       onFailure,
     });
-  }
-
-  get isLoading(): boolean {
-    return this.persistence.isReading;
   }
 
   get logsWrites(): boolean {

@@ -17,8 +17,8 @@ import type { Persistence } from './persistence.js';
 export interface NodePlane {
   /** Requests and events go straight to it. */
   readonly store: DataPlane;
-  /** Whether the node is reading its data from disk at its start. */
-  readonly isLoading: boolean;
+  /** Reads the node's data from disk at its start. Every Redis command checks it. */
+  readonly loader: { readonly isReading: boolean };
   /** Whether every write is appended to a file: the Raft log, or the journal. */
   readonly logsWrites: boolean;
   /** In ecc mode; raft mode has all on disk at any time. */

@@ -85,8 +85,8 @@ export class RaftPlane implements NodePlane, DataPlane {
     });
   }
 
-  get isLoading(): boolean {
-    return this.dataSide.isLoading;
+  get loader(): DataSide {
+    return this.dataSide;
   }
 
   get logsWrites(): boolean {

@@ -26,7 +26,7 @@ export function describeNode(
   const plane = nodePlane.store;
   return {
     get isLoading() {
-      return nodePlane.isLoading;
+      return nodePlane.loader.isReading;
     },
     get logsWrites() {
       return nodePlane.logsWrites;

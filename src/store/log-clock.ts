@@ -4,6 +4,7 @@
  * The log time never goes back and never stands still. Once the wall clock has been set back, the log time is therefore ahead of it by
  * the clock offset, which converts between the absolute times of clients and the expiry times in records.
  */
+import type { SegmentStore } from './segment-store.js';
 
 /** Smaller differences between clocks are ignored, so that failovers and jitter do not change the expiry times that clients read. */
 export const CLOCK_TOLERANCE_MS = 1_000;
@@ -74,4 +75,50 @@ export class LogClock {
 function agreesWithLogTime(wallMs: number, { timeMs, clockOffsetMs }: LogTime): boolean {
   const sinceMs = wallMs - timeMs;
   return clockOffsetMs > 2 * FAILOVER_MS && sinceMs >= -CLOCK_TOLERANCE_MS && sinceMs <= FAILOVER_MS;
+}
+
+interface PartitionLog {
+  readonly store: SegmentStore;
+  /** Appends an entry with the store's time and clock offset. */
+  logTime(): void;
+}
+
+/** Keeps the log time of a partition of ecc mode while this node is its primary. */
+export class PartitionClock {
+  private readonly primary: PartitionLog;
+  private readonly deps: LogClockDeps;
+  /** Created at the first reading, since a primary has its store only once it has applied what it has inherited. */
+  private clock: LogClock | undefined;
+  private loggedAtMs = -Infinity;
+  private loggedOffsetMs = 0;
+
+  constructor(primary: PartitionLog, deps: LogClockDeps) {
+    this.primary = primary;
+    this.deps = deps;
+  }
+
+  /** Returns the log time, and gives the store the matching offset, which the header of the next entry replicates. */
+  timeMs(): number {
+    const { store } = this.primary;
+    if (this.clock === undefined) {
+      this.loggedOffsetMs = store.clockOffsetMs;
+      this.clock = new LogClock(this.deps, { timeMs: store.clockMs, clockOffsetMs: store.clockOffsetMs });
+    }
+    const timeMs = this.clock.timeMs();
+    store.clockOffsetMs = this.clock.clockOffsetMs;
+    return Math.max(timeMs, store.clockMs);
+  }
+
+  /** Logs the time if the next primary would need it. Returns whether there is a new entry to send. */
+  maybeLogTime(timeMs: number): boolean {
+    const { store } = this.primary;
+    const { clockOffsetMs } = store;
+    const isStale = clockOffsetMs > 0 && timeMs - this.loggedAtMs >= CLOCK_ENTRY_INTERVAL_MS;
+    if (store.values.expiringBytes === 0 || (clockOffsetMs === this.loggedOffsetMs && !isStale)) return false;
+    store.advanceClock(timeMs);
+    this.primary.logTime();
+    this.loggedAtMs = timeMs;
+    this.loggedOffsetMs = clockOffsetMs;
+    return true;
+  }
 }

@@ -12,7 +12,7 @@ import {
 } from '../../cluster/cluster-version.js';
 import type { DataMessage, GroupPort, ShardRequest } from '../../replication/messages.js';
 import { Recovery } from '../recovery.js';
-import { PartitionClock } from './partition/partition-clock.js';
+import { PartitionClock } from '../../store/log-clock.js';
 import { NearHolds } from './partition/near-holds.js';
 import type { LedPartition, Replica } from './replica.js';
 import { Decisions } from './partition/decisions.js';

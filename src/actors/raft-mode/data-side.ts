@@ -43,7 +43,7 @@ export class DataSide {
   }
 
   /** Whether the node is reading its first snapshot, and has no state yet. */
-  get isLoading(): boolean {
+  get isReading(): boolean {
     return this.restoring && this.parts.stateMachine.appliedIndex === 0;
   }
 

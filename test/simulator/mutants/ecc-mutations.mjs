@@ -417,7 +417,7 @@ export const ECC_MUTATIONS = [
   {
     name: 'partition-waits-for-the-wall-clock',
     breaks: 'time goes on at its pace after the wall clock was ahead and has been set right',
-    file: 'src/actors/ecc/partition/partition-clock.ts',
+    file: 'src/store/log-clock.ts',
     find: 'return Math.max(timeMs, store.clockMs);',
     put: 'return Math.max(this.deps.wallMs(), store.clockMs);',
   },

@@ -15,7 +15,7 @@ import type { PendingRequest } from '../../data/pending-request.js';
 import type { PieceSizes } from '../../data/piece-sizes.js';
 import type { Scheduler } from '../../runtime/scheduler.js';
 import type { LedPartition } from '../replica.js';
-import type { PartitionClock } from './partition-clock.js';
+import type { PartitionClock } from '../../../store/log-clock.js';
 
 export interface LargeWritesParts {
   readonly primary: Pick<LedPartition, 'store'>;

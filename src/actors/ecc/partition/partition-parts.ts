@@ -15,7 +15,7 @@ import type { SegmentRebuilder } from '../ports.js';
 import type { ReadConfirmation } from '../read-confirmation.js';
 import type { LedPartition } from '../replica.js';
 import type { Decisions } from './decisions.js';
-import type { PartitionClock } from './partition-clock.js';
+import type { PartitionClock } from '../../../store/log-clock.js';
 
 export interface PartitionServiceParts {
   readonly position: number;

@@ -8,7 +8,7 @@ import { errorFields, type Logger } from '../../../base/log.js';
 import { packedAnew, type Repacking, storeAnew } from '../../../store/repacking.js';
 import type { ReliefTerms, WantedSegment } from '../../../store/reclaim/reclaim.js';
 import type { SegmentRebuilder } from '../ports.js';
-import type { PartitionClock } from './partition-clock.js';
+import type { PartitionClock } from '../../../store/log-clock.js';
 
 /** Work on expired values, cleaning and a lowered cap in one go: a pause of about a millisecond. */
 const STEP_BYTES = 64 * 1024;
