@@ -8,6 +8,7 @@ import { LIMITS } from '../../base/limits.js';
 import { databaseOf, keyIn } from '../../store/databases.js';
 import { arg, type Command, integer, word } from '../command.js';
 import { keysAmong } from '../keys-among.js';
+import { Pace } from '../pacing.js';
 import type { Reply } from '../replies.js';
 import { textOf } from '../scripts/program.js';
 
@@ -57,7 +58,9 @@ export async function popInSteps(
   let { limit } = first;
   let bytes = head.body.length;
   let left = integer(arg(args, args.length - 1)) - limit;
+  const pace = new Pace();
   while (left > 0 && bytes < LIMITS.maxRedisValuesReplyBytes) {
+    await pace.pause();
     const count = Math.min(left, limit);
     const step = await runUnlessRefused(run, key, wordsFor(count));
     const popped = step && poppedIn(step.reply, isNamed);

@@ -1,4 +1,5 @@
 /** Commands that remove more of a collection than one turn takes: they come to the same step by step, and others may see the middle. */
+import { setImmediate as nextIteration } from 'node:timers/promises';
 import { toLatin1 } from '../../base/bytes.js';
 import { DcacheError } from '../../base/errors.js';
 import type { Ask } from '../../service/ask.js';
@@ -6,6 +7,7 @@ import { databaseOf } from '../../store/databases.js';
 import { arg, type Command, type CommandGroup } from '../command.js';
 import { carryOutAtOnce } from '../commands-at-once.js';
 import { keysAmong } from '../keys-among.js';
+import { Pace } from '../pacing.js';
 import { askWithRetries } from '../program-retries.js';
 import type { RedisClient } from '../redis-client.js';
 import type { Reply } from '../replies.js';
@@ -50,7 +52,10 @@ async function removeInSteps(
     program: encodeProgram({ text, args: args.toSpliced(args.indexOf(key), 1), protocol, scope }),
     readsOnly: false,
   };
+  const pace = new Pace();
   for (let removed = 0; ;) {
+    // A node that is alone answers without returning to the event loop.
+    await pace.pause();
     const { told } = await askWithRetries(ask, [key], script, { maySlice: true, mayLimit: false });
     const bytes = messagesIn(told).reply;
     const count = /^:(\d+)\r\n$/.exec(toLatin1(bytes))?.[1];
@@ -78,6 +83,7 @@ export function removingNamed(group: CommandGroup, row: CourseRow, fixed: number
   };
   const suits = (args: readonly Buffer[]): boolean => args.length > fixed + 1;
   const tryRemoval = async (client: RedisClient, ask: Ask, args: readonly Buffer[]): Promise<Reply> => {
+    await nextIteration();
     const list = { watched: [], commands: [[Buffer.from(row.name), ...args]], readsOnly: false };
     const replies = await unlessFull(carryOutAtOnce(client, ask, args.slice(0, 1), list), () => suits(args));
     if (replies === 'tooLarge' && suits(args)) return inHalves(client, ask, args);

@@ -177,10 +177,15 @@ export class Group {
 
   /** Removes a consumer with its pending entries, and returns their number. */
   *removeConsumer(consumer: Consumer): Steps<number> {
-    const own = yield* this.findPending({ consumer });
-    for (const { id } of own) yield* this.settle(id);
+    const { pending } = consumer;
+    for (let from = 0n; consumer.pending > 0;) {
+      const own = yield* this.findPending({ consumer, from, count: Math.min(consumer.pending, STRETCH) });
+      if (own.length === 0) break;
+      for (const { id } of own) yield* this.settle(id);
+      from = own.at(-1)?.id ?? from;
+    }
     yield* this.consumers.remove(consumer);
-    return own.length;
+    return pending;
   }
 
   /** Deletes all fields. The object is not used afterwards. */

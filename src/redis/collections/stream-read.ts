@@ -176,7 +176,8 @@ function* readOfGroup(args: readonly Buffer[], context: CourseContext): Course {
       : yield* repeat(stream, group, delivery, readId(id));
     // The retries of a blocked client carry BLOCK. They must not write, since each write wakes the clients that wait for the stream.
     if (reading.blockAt.length === 0 && nowMs - consumer.seenMs >= SEEN_RESOLUTION_MS) consumer.seenMs = nowMs;
-    if (entries.length > 0) [consumer.seenMs, consumer.activeMs] = [nowMs, nowMs];
+    if (entries.length > 0) consumer.seenMs = nowMs;
+    if (entries.length > 0 && isNew && !reading.isSettled) consumer.activeMs = nowMs;
     group.save();
     yield* stream.save();
     if (entries.length > 0 || !isNew) found.push([key, entries]);

@@ -23,6 +23,8 @@ export const OURS: Scripts = {
   'what newer clients send first, and those of clusters': [
     ['CLIENT SETINFO LIB-NAME some-client', '+OK'],
     ['CLIENT SETINFO LIB-VER 1.2', '+OK'],
+    ['CLIENT NO-TOUCH ON', '+OK'],
+    ['WAITAOF 0 0 -1', '-ERR timeout is negative'],
     ['READONLY', '+OK'],
     ['READWRITE', '+OK'],
     ['ASKING', '+OK'],
