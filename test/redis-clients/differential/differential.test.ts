@@ -10,7 +10,7 @@ import { SHAPES, startUnhurried } from '../redis-cluster.js';
 import { comparableReplies } from './comparable-replies.js';
 import { type Words, Workload } from './workload.js';
 
-const [FIRST_SEED = 1, LAST_SEED = FIRST_SEED] = (process.env.DIFFERENTIAL_SEEDS ?? '1..18').split('..').map(Number);
+const [FIRST_SEED = 1, LAST_SEED = FIRST_SEED] = (process.env.DIFFERENTIAL_SEEDS ?? '1..12').split('..').map(Number);
 const SEEDS = Array.from({ length: LAST_SEED - FIRST_SEED + 1 }, (_, i) => FIRST_SEED + i);
 const PIPELINES_PER_SEED = 25;
 

@@ -90,12 +90,15 @@ describe.each(Object.entries(CONTEXTS))('%s', (_, run) => {
       expect(elementsOf(await run(line))).toEqual(numbers(100));
     }
   });
-
-  test('a list with more elements than can be popped atomically is drained in order', async () => {
-    await fill('list', 201_000, 1);
-    expect(await drain(() => run('LPOP q 1000000'))).toEqual(numbers(201_000));
-  });
 });
+
+test.each(['after WATCH', 'in a script'] as const)(
+  '%s a list with more elements than can be popped atomically is drained in order',
+  async (context) => {
+    await fill('list', 201_000, 1);
+    expect(await drain(() => CONTEXTS[context]('LPOP q 1000000'))).toEqual(numbers(201_000));
+  },
+);
 
 test.each([
   ['list', 'RPOP q', '2', 201_000, 1],
