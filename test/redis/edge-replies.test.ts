@@ -191,3 +191,11 @@ describe('a transaction', () => {
     expect(await last('MULTI', 'SORT l BY w* GET # GET x*', 'LLEN l', 'EXEC')).toEqual([['2', null, '1', null], 2]);
   });
 });
+
+test('entries that were trimmed before a group read them do not count as its lag', async () => {
+  for (let i = 1; i <= 6; i++) await last(`XADD s ${i}-1 f v`);
+  await last('XGROUP CREATE s g 0', 'XREADGROUP GROUP g c COUNT 1 STREAMS s >', 'XTRIM s MAXLEN 2');
+  expect(scalarsOf(await last('XINFO GROUPS s')).slice(-4)).toEqual(['entries-read', 1, 'lag', 2]);
+  await last('XREADGROUP GROUP g c COUNT 1 STREAMS s >');
+  expect(scalarsOf(await last('XINFO GROUPS s')).slice(-4)).toEqual(['entries-read', 5, 'lag', 1]);
+});

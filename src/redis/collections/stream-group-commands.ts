@@ -284,8 +284,11 @@ function* change(
 /** How many entries a group has before it; null: nobody knows. */
 export function* lagOf(stream: Stream, group: Group): Steps<number | null> {
   const { added, deletedId } = stream;
-  if (added === 0) return 0;
-  const isWhole = stream.length === 0 || deletedId === 0n || deletedId < group.lastId;
+  if (stream.length === 0) return 0;
+  const firstId = yield* stream.firstId();
+  // Entries that were trimmed before the group read them are no lag.
+  if (group.lastId < firstId && deletedId < firstId) return stream.length;
+  const isWhole = deletedId === 0n || deletedId < group.lastId;
   const read =
     group.entriesRead !== undefined && isWhole ? group.entriesRead : yield* entriesUpTo(stream, group.lastId);
   return read === undefined ? null : added - read;

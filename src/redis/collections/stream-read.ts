@@ -175,7 +175,8 @@ function* readOfGroup(args: readonly Buffer[], context: CourseContext): Course {
       ? yield* deliverNew(stream, group, delivery, reading.isSettled)
       : yield* repeat(stream, group, delivery, readId(id));
     // The retries of a blocked client carry BLOCK. They must not write, since each write wakes the clients that wait for the stream.
-    if (reading.blockAt.length === 0 && nowMs - consumer.seenMs >= SEEN_RESOLUTION_MS) consumer.seenMs = nowMs;
+    if (reading.blockAt.length === 0 && Math.abs(nowMs - consumer.seenMs) >= SEEN_RESOLUTION_MS)
+      consumer.seenMs = nowMs;
     if (entries.length > 0) consumer.seenMs = nowMs;
     if (entries.length > 0 && isNew && !reading.isSettled) consumer.activeMs = nowMs;
     group.save();
@@ -202,18 +203,19 @@ function* deliverNew(
   if (group.lastId >= stream.lastId) return [];
   const first = yield* stream.placeOf(group.lastId + 1n);
   const entries = yield* stream.entriesAt(first, quota.grant(Math.min(count, stream.length - first)), maxBytes);
+  const firstId = yield* stream.firstId();
   for (const { id } of entries) {
-    yield* countRead(stream, group, id);
+    yield* countRead(stream, group, id, firstId);
     if (!isSettled) yield* group.deliver({ id, consumer, deliveredMs: nowMs, deliveries: 1 });
   }
   return entries.map(entryReply);
 }
 
-/** The group has come to that entry. How many it has read is known as long as none behind it was deleted. */
-function* countRead(stream: Stream, group: Group, id: bigint): Steps<void> {
-  const isWhole = stream.deletedId < id;
+/** The group has come to that entry. Its counter goes on only if no entry that it has not read was trimmed or deleted. */
+function* countRead(stream: Stream, group: Group, id: bigint, firstId: bigint): Steps<void> {
+  const isContiguous = group.lastId >= firstId && (stream.deletedId === 0n || stream.deletedId < group.lastId);
   group.entriesRead =
-    group.entriesRead !== undefined && isWhole ? group.entriesRead + 1 : yield* entriesUpTo(stream, id);
+    group.entriesRead !== undefined && isContiguous ? group.entriesRead + 1 : yield* entriesUpTo(stream, id);
   group.lastId = id;
 }
 
@@ -222,6 +224,7 @@ export function* entriesUpTo(stream: Stream, id: bigint): Steps<number | undefin
   const { added, length, lastId, deletedId } = stream;
   if (added === 0) return 0;
   if (length === 0 && id <= lastId) return added;
+  if (id !== 0n && id < deletedId) return undefined;
   if (id === lastId) return added;
   if (id > lastId) return undefined;
   const first = yield* stream.firstId();
