@@ -16,6 +16,7 @@ const entries = () => [
   ...filesUnder('dist/cli/commands', (path) => path.endsWith('.js')),
   ...filesUnder('dist/cli/hooks', (path) => path.endsWith('.js')),
   'dist/node/control-thread.js',
+  'dist/node/log-thread.js',
   'dist/threads/codec-pool/worker.js',
   'dist/threads/dictionary-trainer/worker.js',
 ];

@@ -237,6 +237,7 @@ function inShort(command: MapCommand): LogFields {
     case 'replace-holder':
       return { change: command.type, group: command.group, holder: command.holder, node: command.by };
     case 'renew':
+    case 'forget-former':
     case 'raise-floor':
     case 'acknowledge-loss':
       return { change: command.type, group: command.group };

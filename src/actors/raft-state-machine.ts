@@ -3,10 +3,10 @@
  * committed entries on. Is told: its public methods. Tells: RaftEvents.
  *
  * Everything that arrives in one turn of the event loop is stepped first and carried out together at its end (`pump`), so
- * that one flush of the log serves all of it. The core runs with asynchronous storage writes: a write is made durable
- * here and now, but application happens on another thread, and the core bounds how much of it is under way.
+ * that one flush of the log serves all of it. The core runs with asynchronous storage writes: application happens on another
+ * thread, and in ecc mode so do the writes (raft/write-behind-log.ts). In raft mode a write is made durable here and now.
  *
- * Invariant: `responses` of a StorageAppend leave only after its write is durable (RaftLog.append returns then).
+ * Invariant: `responses` of a StorageAppend leave only after its write is durable.
  */
 import { assert } from '../base/assert.js';
 import { DcacheError } from '../base/errors.js';
@@ -23,7 +23,7 @@ import type {
 } from '../raft/messages.js';
 import { RawNode } from '../raft/raw-node.js';
 import type { RaftLog } from '../raft/log-store.js';
-import type { ReadState, SoftState } from '../raft/ready.js';
+import type { ReadState, Ready, SoftState } from '../raft/ready.js';
 import type { NodeStatus } from '../raft/status.js';
 import type { ConfState, Entry, Snapshot } from '../raft/types.js';
 import type { Scheduler } from './runtime/scheduler.js';
@@ -66,6 +66,8 @@ export class RaftStateMachine {
   private pumpScheduled = false;
   /** A write waits for its turn. No further Ready is taken until it is durable: writes keep their order. */
   private appending = false;
+  /** Snapshots and membership changes that wait until they are durable. No further Ready is taken meanwhile. */
+  private barriers = 0;
   private stopped = false;
 
   constructor(
@@ -194,8 +196,8 @@ export class RaftStateMachine {
   }
 
   private pump(): void {
-    while (!this.stopped && !this.appending && this.raw.hasReady()) {
-      const ready = this.raw.ready();
+    while (!this.stopped && !this.appending && this.barriers === 0 && this.raw.hasReady()) {
+      const ready = this.log.deferUntilDurable === undefined ? this.raw.ready() : withVotesAfterWrite(this.raw.ready());
       if (ready.softState !== undefined) this.listener.onSoftState(ready.softState);
       if (ready.messages.length > 0) this.send(ready.messages);
       for (const state of ready.readStates) this.listener.onReadState(state);
@@ -226,6 +228,11 @@ export class RaftStateMachine {
       this.log.append(write);
     };
     if (!this.write(append)) return false;
+    this.whenDurable(() => this.onAppended(write), write.snapshot !== undefined);
+    return true;
+  }
+
+  private onAppended(write: StorageAppend): void {
     if (write.snapshot !== undefined) this.listener.onSnapshot(write.snapshot);
     const toPeers: PeerMessage[] = [];
     for (const response of write.responses) {
@@ -233,28 +240,48 @@ export class RaftStateMachine {
       else toPeers.push(response);
     }
     if (toPeers.length > 0) this.send(toPeers);
-    return true;
   }
 
   /** False when a write failed and the node is going down. */
   private apply(work: StorageApply): boolean {
+    const change = work.entries.findLast(({ type }) => type !== 'normal');
+    if (change === undefined) {
+      this.applyEntries(work);
+      return true;
+    }
+    if (!this.write(() => this.log.commitDurably(change.index))) return false;
+    this.whenDurable(() => this.applyEntries(work), true);
+    return true;
+  }
+
+  private applyEntries(work: StorageApply): void {
     const last = work.entries.at(-1);
     assert(last !== undefined, 'an application has entries');
     this.applying.push({ lastIndex: last.index, responses: work.responses });
     for (const entry of work.entries) {
       if (entry.type === 'normal') this.listener.onEntry(entry);
-      else if (!this.applyMembership(entry)) return false;
+      else this.applyMembership(entry);
     }
     this.listener.onCommitted(work.entries);
-    return true;
   }
 
-  private applyMembership(entry: Entry): boolean {
+  private applyMembership(entry: Entry): void {
     const change = decodeConfChange(entry.data);
     assert(change !== undefined, 'a committed membership change can be read');
-    if (!this.write(() => this.log.commitDurably(entry.index))) return false;
     this.listener.onMembership(change, this.raw.applyConfChange(entry), entry);
-    return true;
+  }
+
+  /** Runs `task` as soon as all writes so far are durable. @param isBarrier no further Ready is taken before it has run */
+  private whenDurable(task: () => void, isBarrier: boolean): void {
+    const barriers = isBarrier ? 1 : 0;
+    const isDeferred = this.log.deferUntilDurable?.(() => {
+      this.barriers -= barriers;
+      if (this.stopped) return;
+      task();
+      this.schedulePump();
+    });
+    if (isDeferred === true) this.barriers += barriers;
+    else task();
   }
 
   /** False when it failed and the node is going down. */
@@ -272,6 +299,18 @@ export class RaftStateMachine {
     this.stopped = true;
     this.listener.onLogFailure(error);
   }
+}
+
+/**
+ * Holds vote requests back until the new term is durable. With a log that is written behind, the node could otherwise win, lead,
+ * crash and win the same term again.
+ */
+function withVotesAfterWrite(ready: Ready): Ready {
+  const { messages, storageAppend: write } = ready;
+  const votes = messages.filter(({ type }) => type === 'vote');
+  if (votes.length === 0 || write === undefined) return ready;
+  const storageAppend = { ...write, responses: [...write.responses, ...votes] };
+  return { ...ready, messages: messages.filter(({ type }) => type !== 'vote'), storageAppend };
 }
 
 /** What a refused message says about a log that was set back, and the way out; with such a log a node must not go on voting. */

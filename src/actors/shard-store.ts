@@ -95,7 +95,7 @@ export class ShardStore implements DataPlane, DataLinkHandler {
   constructor(parts: ShardStoreParts) {
     const { self, scheduler, forwarder, readGrant, files, logger } = parts;
     this.parts = parts;
-    this.inheritance = parts.inheritance ?? new Inheritance(self, () => undefined);
+    this.inheritance = parts.inheritance ?? new Inheritance(self);
     const { code, memoryRules, layout = STANDARD_LAYOUT } = parts;
     this.mostPlacesAtFirst = mostPlaces(memoryRules.maxBytes, { ...code, layout });
     this.lease = new LeaseReader({ readGrant, nowMs: () => scheduler.nowMs() });
@@ -239,10 +239,20 @@ export class ShardStore implements DataPlane, DataLinkHandler {
     return groups.scrubber.run();
   }
 
+  setOutOfService(reason: string | undefined): void {
+    this.router.outOfService = reason;
+  }
+
   get notServing(): string | undefined {
     const { notServing } = this.router;
     if (notServing !== undefined || this.inheritance.isSettled) return notServing;
     return 'the node has read its values from its disk, and waits for the others';
+  }
+
+  /** Whether every group has enough members, as far as a Raft leader has told this node. It also holds while the node is stopping. */
+  get isClusterServing(): boolean {
+    const hasLeader = (this.currentView?.leader ?? 0) !== 0 && this.map.groups.length > 0;
+    return hasLeader && this.inheritance.isSettled && !this.router.isHindered;
   }
 
   get shortage(): DcacheError | undefined {
@@ -255,7 +265,11 @@ export class ShardStore implements DataPlane, DataLinkHandler {
     const { nodeId } = self;
     const held = this.map.groups.filter(({ holders }) => holders.includes(nodeId));
     const inSync = held.filter((group) => group.inSync.some((member) => sameMember(member, self))).length;
-    if (this.notServing !== undefined || inSync === held.length) return this.notServing;
+    const { isHung, failure, adopting = [] } = this.checkpoints ?? {};
+    if (isHung === true) return `the disk of ${nodeId} hangs: ${failure}`;
+    if (this.notServing !== undefined) return this.notServing;
+    if (adopting.length > 0) return `the journal of ${nodeId} does not cover ${adopting.length} of its groups yet`;
+    if (inSync === held.length) return undefined;
     return `${nodeId} is in sync in ${inSync} of ${held.length} groups: if others stopped now, values could be lost`;
   }
 
@@ -435,6 +449,7 @@ export class ShardStore implements DataPlane, DataLinkHandler {
       inheritance: this.inheritance,
       checkpoints: this.checkpoints,
       diskTrouble: () => this.checkpoints?.refusal,
+      isDiskStuck: () => this.checkpoints?.isStuck === true,
       onOldDisk: (group) => this.onOldDisk(group),
       pool,
       links: { send: (to, message) => this.links?.send(to, message) },
@@ -454,7 +469,7 @@ export class ShardStore implements DataPlane, DataLinkHandler {
       troubles: this.troubles,
       giveBack: (pending) => this.router.giveBack(pending),
       onRoles: () => this.router.onRoles(),
-      onHandedOver: () => this.report(),
+      onReportDue: () => this.report(),
     });
     this.groups.onMap(this.map, this.appliedIndex);
   }
@@ -478,13 +493,17 @@ export class ShardStore implements DataPlane, DataLinkHandler {
     });
   }
 
-  /** Its next process learns. */
+  /** Sets the stale files aside and exits. The next process rejoins as a learner. */
   private onOldDisk(group: number): void {
     if (this.stopped) return;
     const what = `what this node has read of group ${group} from its disk is less than it had acknowledged`;
     const why = 'an older copy of its folder was put back, or its disk loses what it has flushed';
-    const error = new DcacheError('DATA_CORRUPT', `${what}: ${why}; start it again, and it refills from its peers`);
+    const error = new DcacheError(
+      'DATA_CORRUPT',
+      `${what}: ${why}; its files are set aside; start it again, and it resyncs from its peers`,
+    );
     this.stopped = this.hasFailed = true;
+    this.inheritance.onStale(what);
     void Promise.resolve(this.checkpoints?.disown()).then(() => this.fail(error));
   }
 
@@ -534,6 +553,7 @@ export class ShardStore implements DataPlane, DataLinkHandler {
     this.maybeHaveLeft();
     this.groups?.upkeep();
     this.checkpoints?.step();
+    if (this.checkpoints?.isAwaitingDisk === true) this.ticks.stir();
     if (this.memory?.isShort === true) this.groups?.giveBackKept();
     this.router.forgetSettled();
   }
@@ -548,8 +568,10 @@ export class ShardStore implements DataPlane, DataLinkHandler {
     const damaged = this.groups?.damaged ?? [];
     const { loads } = this.meter;
     const packedFrom = this.groups?.packedFrom ?? 0;
-    const leaving = this.leaving.isLeaving || this.checkpoints?.isStuck === true;
-    const life = { leaving, halting: this.halting, resumes: this.inheritance.lives };
+    const leaving = this.leaving.isLeaving || this.checkpoints?.mustLeave === true;
+    const keepsCopy = this.leaving.isLeaving && (this.parts.disk?.persist() ?? 'off') !== 'off';
+    const { adopting = [] } = this.checkpoints ?? {};
+    const life = { leaving, keepsCopy, adopting, halting: this.halting, resumes: this.inheritance.lives };
     const node = { mapIndex, packedFrom, freeBytes, mostPlaces, loads, refillPaused, damaged, ...life };
     this.reporter.onReport(reportOf(this.groups?.reporting ?? [], node, nowMs), nowMs);
   }

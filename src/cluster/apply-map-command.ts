@@ -9,9 +9,11 @@ import { assert, assertNever } from '../base/assert.js';
 import type { NodeId } from '../base/ids.js';
 import {
   type ClusterMap,
+  departedMembers,
   type Group,
   type GroupMember,
   inSyncMember,
+  isFormer,
   type JoiningMember,
   type LossNotice,
   neededMembers,
@@ -46,6 +48,8 @@ export function applyMapCommand(map: ClusterMap, command: MapCommand, raftIndex:
       return changeGroup(map, command, (group) => renew(group, command, map.k));
     case 'resume':
       return changeGroup(map, command, (group) => resume(group, command, map.k));
+    case 'forget-former':
+      return changeGroup(map, command, (group) => forgetFormer(group, command));
     case 'undo':
       return changeGroup(map, command, (group) => undo(group, command, map.k));
     case 'join':
@@ -106,14 +110,32 @@ function repeats(nodeIds: readonly NodeId[]): boolean {
   return new Set(nodeIds).size < nodeIds.length;
 }
 
-function remove(group: Group, { epoch, member }: CommandOf<'remove'>, k: number): Group {
+function remove(group: Group, { epoch, member, keepsCopy }: CommandOf<'remove'>, k: number): Group {
   const isOfAnotherEpoch = epoch !== group.epoch;
   if (isOfAnotherEpoch) return group;
   const isOut = !group.inSync.some((other) => sameMember(other, member));
   if (isOut) return group;
   const leavesTooFew = group.inSync.length - 1 < k;
   if (leavesTooFew) return group;
-  return reconfigure(group, k, { inSync: group.inSync.filter((other) => !sameMember(other, member)) });
+  const former = [...formerWithout(group, member.nodeId), ...(keepsCopy === true ? [member] : [])];
+  const inSync = group.inSync.filter((other) => !sameMember(other, member));
+  return reconfigure(withFormer(group, former), k, { inSync });
+}
+
+function forgetFormer(group: Group, { epoch, members }: CommandOf<'forget-former'>): Group {
+  const isOfAnotherEpoch = epoch !== group.epoch;
+  if (isOfAnotherEpoch) return group;
+  const namesAStranger = members.length === 0 || !members.every((member) => isFormer(group, member));
+  if (namesAStranger) return group;
+  return withFormer(group, group.former?.filter(({ nodeId }) => !isNamed(members, nodeId)) ?? []);
+}
+
+function withFormer({ former: _before, ...group }: Group, former: readonly GroupMember[]): Group {
+  return former.length === 0 ? group : { ...group, former: byPosition(group, former) };
+}
+
+function formerWithout({ former = [] }: Group, nodeId: NodeId): readonly GroupMember[] {
+  return former.filter((member) => member.nodeId !== nodeId);
 }
 
 function renew(group: Group, { epoch }: CommandOf<'renew'>, k: number): Group {
@@ -121,15 +143,23 @@ function renew(group: Group, { epoch }: CommandOf<'renew'>, k: number): Group {
   return isOfAnotherEpoch ? group : reconfigure(group, k, {});
 }
 
-function resume(group: Group, { epoch, successions }: CommandOf<'resume'>, k: number): Group {
+function resume(group: Group, command: CommandOf<'resume'>, k: number): Group {
+  const { epoch, successions, former = group.former ?? [] } = command;
   const isOfAnotherEpoch = epoch !== group.epoch;
   if (isOfAnotherEpoch) return group;
-  const namesAStranger = !successions.every(({ member }) => group.inSync.some((other) => sameMember(other, member)));
+  const candidates = [...group.inSync, ...departedMembers(group)];
+  const namesAStranger = !successions.every(({ member }) => candidates.some((other) => sameMember(other, member)));
   if (namesAStranger) return group;
-  const inSync = group.inSync.map(({ nodeId, incarnation }) => {
-    return { nodeId, incarnation: successions.find(({ member }) => member.nodeId === nodeId)?.heir ?? incarnation };
-  });
-  return reconfigure(group, k, { inSync });
+  const succeeded = successions.map(({ member }) => member);
+  const listsAStranger = !former.every(
+    (member) => isFormer(group, member) || succeeded.some((other) => sameMember(other, member)),
+  );
+  if (listsAStranger) return group;
+  const namesANodeTwice = [succeeded, former].some((members) => repeats(members.map(({ nodeId }) => nodeId)));
+  if (namesANodeTwice) return group;
+  const heirs = successions.map(({ member, heir }) => ({ nodeId: member.nodeId, incarnation: heir }));
+  const inSync = [...group.inSync.filter(({ nodeId }) => !isNamed(heirs, nodeId)), ...heirs];
+  return reconfigure(withFormer(group, former), k, { inSync });
 }
 
 function undo(group: Group, { epoch, successions }: CommandOf<'undo'>, k: number): Group {
@@ -139,7 +169,7 @@ function undo(group: Group, { epoch, successions }: CommandOf<'undo'>, k: number
   if (namesAStranger || repeats(successions.map(({ member }) => member.nodeId))) return group;
   const areTooFew = successions.length < neededMembers(group, k);
   if (areTooFew) return group;
-  return reconfigure(group, k, {
+  return reconfigure(withFormer(group, []), k, {
     inSync: successions.map(({ member, heir }) => ({ nodeId: member.nodeId, incarnation: heir })),
     joining: [],
     lossGeneration: group.lossGeneration + 1,
@@ -159,7 +189,8 @@ function join(group: Group, { epoch, member, replaces }: CommandOf<'join'>, raft
   const replacesAnotherAttempt = (earlier?.joinIndex ?? 0) !== replaces;
   if (replacesAnotherAttempt) return group;
   const others = group.joining.filter((learner) => learner !== earlier);
-  return { ...group, joining: byPosition(group, [...others, { ...member, joinIndex: raftIndex }]) };
+  const joining = byPosition(group, [...others, { ...member, joinIndex: raftIndex }]);
+  return withFormer({ ...group, joining }, formerWithout(group, member.nodeId));
 }
 
 /** I17: a place moves only while nobody is missing or learns, so that a move never meets a failure half-way. */
@@ -196,7 +227,8 @@ function promote(group: Group, command: CommandOf<'promote'>, k: number): Group 
   );
   if (isUndeclared) return group;
   const { nodeId, incarnation, takes } = learner;
-  return reconfigure(group, k, {
+  const replaced = takes === undefined ? undefined : group.holders[takes];
+  return reconfigure(withFormer(group, formerWithout(group, replaced ?? nodeId)), k, {
     // I18: with a newcomer the old holder leaves, in the same step.
     holders: takes === undefined ? group.holders : group.holders.with(takes, nodeId),
     inSync: [...group.inSync, { nodeId, incarnation }],
@@ -260,7 +292,7 @@ function coldStart(map: ClusterMap, { epochs, members }: CommandOf<'cold-start'>
     groups: groups.map((group) =>
       epochs[group.id] === SPARED
         ? group
-        : reconfigure(group, k, {
+        : reconfigure(withFormer(group, []), k, {
             inSync: members,
             joining: [],
             lossGeneration: group.lossGeneration + 1,
@@ -297,7 +329,7 @@ function acceptLoss(group: Group, { epoch, survivors, beginners }: CommandOf<'ac
     !beginners.every(({ nodeId }) => dataHolders.includes(nodeId) && begins(nodeId));
   if (beginsElsewhere) return group;
   const { versionFloor } = group;
-  return reconfigure(group, k, {
+  return reconfigure(withFormer(group, []), k, {
     inSync: [...survivors, ...beginners],
     joining: [],
     lossGeneration: group.lossGeneration + 1,
@@ -320,7 +352,7 @@ function replaceHolder(group: Group, { epoch, holder, by }: CommandOf<'replace-h
   if (isStillHere) return group;
   const holdsAlready = group.holders.includes(by);
   if (holdsAlready) return group;
-  const replaced = { ...group, holders: group.holders.with(position, by) };
+  const replaced = withFormer({ ...group, holders: group.holders.with(position, by) }, formerWithout(group, holder));
   assertGroup(replaced, k);
   return replaced;
 }
@@ -411,6 +443,11 @@ function assertGroup(group: Group, k: number): void {
   assert(
     moves.length === 0 || (joining.length === 1 && inSync.length === holders.length),
     'a place moves while all are in sync and nobody else learns',
+  );
+  const former = (group.former ?? []).map(({ nodeId }) => nodeId);
+  assert(
+    !repeats(former) && former.every((nodeId) => holders.includes(nodeId) && !isNamed(joining, nodeId)),
+    'each former member belongs to a different holder, which does not learn',
   );
   assert(acting.length === k, 'somebody or nobody acts at every data position');
   assert(group.logStarts.length === k, 'the log of every partition begins somewhere');

@@ -47,6 +47,11 @@ export interface Group {
   readonly versionFloor: number;
   /** How often it has gone back to what its disks had (I32); left out: never. */
   readonly undone?: number;
+  /**
+   * Lives that are no longer in sync and whose disks still have every committed entry. No primary commits anything new while there
+   * is one (I35). Each belongs to a different holder. The field is left out when there are none.
+   */
+  readonly former?: readonly GroupMember[];
 }
 
 /**
@@ -82,6 +87,19 @@ export function sameMember(a: GroupMember, b: GroupMember): boolean {
 
 export function inSyncMember(group: Group, nodeId: string | undefined): GroupMember | undefined {
   return group.inSync.find((member) => member.nodeId === nodeId);
+}
+
+export function formerMember(group: Group, nodeId: NodeId): GroupMember | undefined {
+  return group.former?.find((member) => member.nodeId === nodeId);
+}
+
+export function isFormer(group: Group, member: GroupMember): boolean {
+  return group.former?.some((other) => sameMember(other, member)) === true;
+}
+
+/** The former members that left to shut down. The others were replaced by heirs, so their nodes are in sync. */
+export function departedMembers(group: Group): readonly GroupMember[] {
+  return group.former?.filter(({ nodeId }) => inSyncMember(group, nodeId) === undefined) ?? [];
 }
 
 /** The position that the node holds, or learns for as a newcomer; -1: it has no part in the group. */

@@ -74,14 +74,14 @@ export const RESUME_CLUSTER_VERSION = 5;
 export const TURNS_CLUSTER_VERSION = 6;
 /** From here on entries and snapshots may carry a clock offset (store/log-clock.ts). */
 export const CLOCK_OFFSET_CLUSTER_VERSION = 7;
-/** From here on the image of a node that has handed over stays valid until its group is written to. */
-export const DEPARTURE_CLUSTER_VERSION = 7;
 /** From here on consumer groups are indexed, programs may have a delivery limit, and logged transactions may use the memory reserve. */
 export const CONSUMERS_CLUSTER_VERSION = 7;
 /** From here on a script may declare keys that are empty or too long to be stored. */
 export const UNSTORABLE_KEYS_CLUSTER_VERSION = 7;
 /** From here on the list of commands of a transaction may contain scripts. */
 export const LISTED_SCRIPTS_CLUSTER_VERSION = 7;
+/** From here on the map lists former members, whose images stay valid until their group is written to (former-members.ts). */
+export const FORMER_MEMBERS_CLUSTER_VERSION = 7;
 export const NEWEST_CLUSTER_VERSION: number = Math.max(...CLUSTER_VERSIONS.map(({ version }) => version));
 
 export function releaseOf(clusterVersion: number): string {

@@ -35,6 +35,11 @@ export function quietAfterElectionMs(timings: EccTimings): number {
   return withDrift(timings, timings.minElectionTimeoutMs + timings.leaseMs);
 }
 
+/** I38: a node gives up on its own disk before its peers can take its missing acknowledgements for a broken link. */
+export function overdueFlushMs({ linkTimeoutMs }: EccTimings): number {
+  return (linkTimeoutMs * 2) / 3;
+}
+
 /** What is wrong with these times, CONFIG_INVALID; undefined if nothing is. */
 export function checkEccTimings(timings: EccTimings): DcacheError | undefined {
   const reason = reasonAgainst(timings);

@@ -38,6 +38,18 @@ export interface SavedLife {
   readonly isJournaled: boolean;
   /** But for what it acknowledged last: it has no heir, and counts only where the group goes back to its disks. */
   readonly isPartial: boolean;
+  /** Releases before 0.4.0 report none. */
+  readonly logs: readonly SavedLog[];
+}
+
+/** How far the log of one partition reaches in a copy that was read from disk. */
+export interface SavedLog {
+  readonly position: number;
+  /** The entries up to this index are known to be committed. */
+  readonly appliedIndex: number;
+  readonly appliedEpoch: number;
+  readonly lastIndex: number;
+  readonly lastEpoch: number;
 }
 
 /** The main thread's part of a heartbeat: renewed every few milliseconds and whenever something in it changes. */
@@ -61,6 +73,12 @@ export interface DataReport {
   readonly loads: readonly PlaceLoad[];
   /** The node is about to stop: to be taken out of its groups, one after the other, and not to be taken in again. */
   readonly leaving: boolean;
+  /** The node is leaving in order to shut down, and will write its values to disk (I35). */
+  readonly keepsCopy: boolean;
+  /** Groups in which a primary on this node has entries that it may not commit while former members are listed (I35). */
+  readonly commitsWaiting: readonly number[];
+  /** Groups whose shutdown image the journal of this node has not adopted durably yet (I36). */
+  readonly adopting: readonly number[];
   /** It takes no more requests and is about to end, in sync or not. */
   readonly halting: boolean;
   /** Lives that it could go on with (resume-plan.ts). Told from its first heartbeat on. */
@@ -83,6 +101,9 @@ export const EMPTY_REPORT: DataReport = {
   mostPlaces: 0,
   loads: [],
   leaving: false,
+  keepsCopy: false,
+  commitsWaiting: [],
+  adopting: [],
   halting: false,
   resumes: [],
   refillPaused: false,
@@ -138,5 +159,6 @@ export function sameRequests(a: DataReport, b: DataReport): boolean {
 
 function requestsOf(report: DataReport): readonly (boolean | readonly unknown[])[] {
   const { letGo, declarations, brokenJoins, leaving, halting, resumes, refillPaused, damaged } = report;
-  return [letGo, declarations, brokenJoins, leaving, halting, resumes, refillPaused, damaged];
+  const ofFormerMembers = [report.keepsCopy, report.commitsWaiting, report.adopting];
+  return [letGo, declarations, brokenJoins, leaving, halting, resumes, refillPaused, damaged, ...ofFormerMembers];
 }

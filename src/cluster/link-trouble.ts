@@ -5,15 +5,22 @@
 import type { NodeId } from '../base/ids.js';
 import { inSyncMember, learnersOf, membersOf, primaryOf, type ClusterMap, type Group } from './cluster-map.js';
 import type { GroupMember, JoiningMember } from './cluster-map.js';
-import { isAlive, lives, primaryRoles, type Observations } from './observations.js';
+import { asksToLeave, isAlive, lives, primaryRoles, type Observations } from './observations.js';
+
+/**
+ * A link counts as late after this share of the link timeout. The links of a sick node time out in different heartbeats, and the
+ * first report alone would blame both of its ends equally.
+ */
+const LATE_SHARE = 0.5;
 
 export type LinkVictim =
   | { readonly type: 'learner'; readonly learner: JoiningMember }
   | { readonly type: 'member'; readonly member: GroupMember };
 
 /**
- * Who is to leave `group` for its broken links: a learner first; else the end with the larger share of broken links, on a tie the
- * one that is primary of less, then the one at the higher position. Undefined while no link that the group uses is broken, or its
+ * Who is to leave `group` for its broken links: a learner first, then an end that has asked to leave (as after a disk failure), then the
+ * end with the larger share of late links, on a tie the one that is primary of less, then the one at the higher position.
+ * Undefined while no link that the group uses is broken, or its
  * epoch is so young that what is reported may be about the one before.
  */
 export function linkVictim(map: ClusterMap, group: Group, observed: Observations): LinkVictim | undefined {
@@ -29,15 +36,18 @@ export function linkVictim(map: ClusterMap, group: Group, observed: Observations
   if (learner !== undefined) return { type: 'learner', learner };
 
   const links = uniqueLinks(map);
-  const rank = (member: GroupMember): readonly [number, number, number] => [
-    -brokenShare(observed, links, member.nodeId),
+  const rank = (member: GroupMember): readonly [number, number, number, number] => [
+    asksToLeave(observed, member) ? 0 : 1,
+    -lateShare(observed, links, member.nodeId),
     primaryRoles(group, map.k, member),
     -group.holders.indexOf(member.nodeId),
   ];
   const candidates = ends.flatMap((nodeId) => inSyncMember(group, nodeId) ?? []);
   const [first] = candidates
     .map((member) => ({ member, rank: rank(member) }))
-    .toSorted((a, b) => a.rank[0] - b.rank[0] || a.rank[1] - b.rank[1] || a.rank[2] - b.rank[2]);
+    .toSorted(
+      (a, b) => a.rank[0] - b.rank[0] || a.rank[1] - b.rank[1] || a.rank[2] - b.rank[2] || a.rank[3] - b.rank[3],
+    );
   return first === undefined ? undefined : { type: 'member', member: first.member };
 }
 
@@ -83,21 +93,21 @@ function isSomebodyWaiting({ nodes, timings }: Observations): boolean {
 }
 
 /** Both ends are alive, and one of them waits for the other for too long. */
-function isBroken(observed: Observations, a: NodeId, b: NodeId): boolean {
+function isBroken(observed: Observations, a: NodeId, b: NodeId, shareOfTimeout = 1): boolean {
   if (!isAlive(observed, a) || !isAlive(observed, b)) return false;
-  return waitsFor(observed, a, b) || waitsFor(observed, b, a);
+  return waitsFor(observed, a, b, shareOfTimeout) || waitsFor(observed, b, a, shareOfTimeout);
 }
 
-function waitsFor({ nodes, timings }: Observations, from: NodeId, to: NodeId): boolean {
+function waitsFor({ nodes, timings }: Observations, from: NodeId, to: NodeId, shareOfTimeout: number): boolean {
   const reported = nodes.get(from)?.heartbeat.unacknowledged ?? [];
   // Ends that are late with their heartbeats are late with all they do.
   const silenceLimitMs = Math.max(...[from, to].map((end) => nodes.get(end)?.silenceLimitMs ?? 0));
   const limitMs = (timings.linkTimeoutMs * silenceLimitMs) / timings.heartbeatTimeoutMs;
-  return reported.some(({ nodeId, ageMs }) => nodeId === to && ageMs > limitMs);
+  return reported.some(({ nodeId, ageMs }) => nodeId === to && ageMs > limitMs * shareOfTimeout);
 }
 
 /** Of its links to live nodes, over all groups. */
-function brokenShare(observed: Observations, links: readonly Link[], nodeId: NodeId): number {
+function lateShare(observed: Observations, links: readonly Link[], nodeId: NodeId): number {
   const mine = links.filter(([a, b]) => (a === nodeId || b === nodeId) && isAlive(observed, a) && isAlive(observed, b));
-  return mine.filter(([a, b]) => isBroken(observed, a, b)).length / Math.max(1, mine.length);
+  return mine.filter(([a, b]) => isBroken(observed, a, b, LATE_SHARE)).length / Math.max(1, mine.length);
 }

@@ -16,21 +16,19 @@
  * and the person is told so.
  */
 import type { NodeId } from '../base/ids.js';
-import { neededMembers, sameMember, type ClusterMap, type Group, type GroupMember } from './cluster-map.js';
+import {
+  departedMembers,
+  neededMembers,
+  sameMember,
+  type ClusterMap,
+  type Group,
+  type GroupMember,
+} from './cluster-map.js';
+import { departedThatMayReturn, mayReturn } from './former-members.js';
 import type { GroupTrouble } from './heartbeat.js';
 import type { MapCommand } from './map-commands.js';
-import {
-  heirOf,
-  isAlive,
-  isGone,
-  isOnDisk,
-  isSucceededBy,
-  isTakenOut,
-  leaseIsOver,
-  lives,
-  type Observations,
-  readerOfJournal,
-} from './observations.js';
+import { isAlive, isGone, leaseIsOver, lives, type Observations } from './observations.js';
+import { heirOf, journalsToRollBackTo } from './saved-copies.js';
 
 /** What declaring a loss would do to one data position. */
 export type PositionFate =
@@ -69,20 +67,25 @@ export function troubleOf(group: Group, k: number, observed: Observations): Grou
   );
   const needed = neededMembers(group, k);
   if (group.inSync.length - down.length >= needed) return undefined;
+  const departed = departedThatMayReturn(group, observed);
+  const absent = departed.filter((member) => heirOf(observed, group, member) === undefined);
+  const returned = departed.length - absent.length;
+  if (group.inSync.length - down.length + returned >= needed) return undefined;
   const over = down.filter((member) => !mayReturn(observed, group, member)).map(({ nodeId }) => nodeId);
-  const silent = down.filter((member) => mayReturn(observed, group, member)).map(({ nodeId }) => nodeId);
-  const isLost = group.inSync.length - over.length < needed && !isUndoDue(group, k, observed);
+  const silent = [...down.filter((member) => mayReturn(observed, group, member)), ...absent].map(
+    ({ nodeId }) => nodeId,
+  );
+  // A departed member that is absent does not count here, so that an operator can declare the loss without it.
+  const isLost = group.inSync.length - over.length + returned < needed && !isUndoDue(group, k, observed);
   return { group: group.id, epoch: group.epoch, over, silent, isLost };
 }
 
 /** I32: too few members are up or may return, and enough of their journals have been read. */
 export function isUndoDue(group: Group, k: number, observed: Observations): boolean {
-  const needed = neededMembers(group, k);
-  const count = (holds: (member: GroupMember) => boolean): number => group.inSync.filter(holds).length;
-  return (
-    count((member) => readerOfJournal(observed, group, member) !== undefined) >= needed &&
-    count((member) => mayReturn(observed, group, member)) < needed
-  );
+  if (journalsToRollBackTo(observed, group, k).length === 0) return false;
+  const whole = group.inSync.filter((member) => mayReturn(observed, group, member));
+  const returned = departedMembers(group).filter((member) => heirOf(observed, group, member) !== undefined);
+  return whole.length + returned.length < neededMembers(group, k);
 }
 
 /** Undefined unless the group is lost, damaged included. */
@@ -123,7 +126,9 @@ function previewLoss(group: Group, k: number, trouble: GroupTrouble, observed: O
 /** Undefined unless the group is lost, that may be declared, and all that it takes is the case. */
 export function planAcceptLoss(map: ClusterMap, group: Group, observed: Observations): MapCommand | undefined {
   const trouble = lossOf(group, map.k, observed);
-  if (trouble === undefined || !isAllowed(trouble, observed)) return undefined;
+  if (trouble === undefined) return undefined;
+  const isAsked = observed.acceptedLosses.some(({ group: id, epoch }) => id === group.id && epoch === group.epoch);
+  if (!isAsked && !isResetDue(group, map.k, trouble, observed)) return undefined;
   const { survivors, fates, missing } = previewLoss(group, map.k, trouble, observed);
   const isUnheard = survivors.some((member) => !lives(observed, member));
   const leaves = group.inSync.filter((member) => !survivors.some((other) => sameMember(other, member)));
@@ -143,16 +148,12 @@ export function planAcknowledgement(group: Group, { acknowledgedLosses }: Observ
   return isNoted && loss !== 'none' ? { type: 'acknowledge-loss', group: id, lossGeneration } : undefined;
 }
 
-function isAllowed({ group, epoch, silent }: GroupTrouble, observed: Observations): boolean {
-  const isAsked = observed.acceptedLosses.some((accepted) => accepted.group === group && accepted.epoch === epoch);
-  if (isAsked) return true;
+function isResetDue(group: Group, k: number, { over, silent }: GroupTrouble, observed: Observations): boolean {
+  // Only an operator gives up a group that departed members could still complete with their images.
+  const departed = departedThatMayReturn(group, observed).length;
+  if (over.length > 0 && group.inSync.length - over.length + departed >= neededMembers(group, k)) return false;
   const { nowMs, leadsSinceMs, nodes, timings, lossPolicy } = observed;
   const patienceMs = RESET_PATIENCE_TIMEOUTS * timings.heartbeatTimeoutMs;
   const isAwaited = silent.some((id) => nowMs - (nodes.get(id)?.lastHeardMs ?? leadsSinceMs) < patienceMs);
   return lossPolicy === 'reset' && !isAwaited;
-}
-
-function mayReturn(observed: Observations, group: Group, member: GroupMember): boolean {
-  const isOver = isSucceededBy(observed, member) && !isOnDisk(observed, group, member);
-  return !isOver && !isTakenOut(observed, member.nodeId);
 }

@@ -9,6 +9,7 @@
  *   loss    := place in LOSS_NOTICES
  * A map is written in format 1 unless a place moves, which happens from cluster version 2 on: releases before that know no other.
  * Format 3, from version 5 on, is format 2 with `undone` behind each group, and is written once there is any.
+ * Format 4, from version 7 on, is format 3 with the list of former members behind that, and is written while there is any.
  *
  *   command := ENTRY_KIND.map format(1 byte) kind(1 byte) fields in the order of map-commands.ts
  */
@@ -35,11 +36,12 @@ import {
   writeMember,
   writeNodeId,
 } from './field-codec.js';
-import type { AttributedDeclaration, MapCommand } from './map-commands.js';
+import type { AttributedDeclaration, MapCommand, Succession } from './map-commands.js';
 
 const FORMAT = 1;
 const FORMAT_WITH_MOVES = 2;
 const FORMAT_WITH_UNDONE = 3;
+const FORMAT_WITH_FORMER = 4;
 const KIND = {
   'create-groups': 1,
   remove: 2,
@@ -55,41 +57,58 @@ const KIND = {
   'begin-move': 27,
   resume: 28,
   undo: 29,
+  'forget-former': 30,
 } as const;
+/** Commands with the optional field that cluster version 7 added have kinds of their own. */
+const REMOVE_KEEPING_COPY = 31;
+const RESUME_WITH_FORMER = 32;
 
 export function encodeMap(map: ClusterMap): Uint8Array<ArrayBuffer> {
-  const hasMoves = map.groups.some(({ joining }) => joining.some(({ takes }) => takes !== undefined));
-  const hasUndone = map.groups.some(({ undone }) => undone !== undefined);
-  const format = hasUndone ? FORMAT_WITH_UNDONE : hasMoves ? FORMAT_WITH_MOVES : FORMAT;
+  const format = oldestFormatOf(map);
   const writer = new ByteWriter().uint8(format);
   writer.varint(map.k).varint(map.m);
   writeList(writer, map.groups, (group) => {
     writeGroup(writer, group, format !== FORMAT);
-    if (hasUndone) writer.varint(group.undone ?? 0);
+    if (format >= FORMAT_WITH_UNDONE) writer.varint(group.undone ?? 0);
+    if (format >= FORMAT_WITH_FORMER) writeMembers(writer, group.former ?? []);
   });
   return writer.finish();
+}
+
+function oldestFormatOf({ groups }: ClusterMap): number {
+  if (groups.some(({ former }) => former !== undefined)) return FORMAT_WITH_FORMER;
+  if (groups.some(({ undone }) => undone !== undefined)) return FORMAT_WITH_UNDONE;
+  const hasMoves = groups.some(({ joining }) => joining.some(({ takes }) => takes !== undefined));
+  return hasMoves ? FORMAT_WITH_MOVES : FORMAT;
 }
 
 /** Throws MalformedBytes. */
 export function decodeMap(bytes: Uint8Array): ClusterMap {
   const reader = new ByteReader(bytes);
-  const format = readFormat(reader, 'cluster map', FORMAT, FORMAT_WITH_UNDONE);
+  const format = readFormat(reader, 'cluster map', FORMAT, FORMAT_WITH_FORMER);
   const k = reader.varint();
   const m = reader.varint();
   let id = 0;
   const groups = readList(reader, () => {
     const group = readGroup(reader, id++, format !== FORMAT);
-    const undone = format === FORMAT_WITH_UNDONE ? reader.varint() : 0;
-    return undone === 0 ? group : { ...group, undone };
+    const undone = format >= FORMAT_WITH_UNDONE ? reader.varint() : 0;
+    const former = format >= FORMAT_WITH_FORMER ? readMembers(reader) : [];
+    return { ...group, ...(undone > 0 && { undone }), ...(former.length > 0 && { former }) };
   });
   reader.end();
   return { k, m, groups };
 }
 
 export function encodeMapCommand(command: MapCommand): Uint8Array<ArrayBuffer> {
-  const writer = new ByteWriter().uint8(ENTRY_KIND.map).uint8(FORMAT).uint8(KIND[command.type]);
+  const writer = new ByteWriter().uint8(ENTRY_KIND.map).uint8(FORMAT).uint8(kindOf(command));
   writeCommand(writer, command);
   return writer.finish();
+}
+
+function kindOf(command: MapCommand): number {
+  if (command.type === 'remove' && command.keepsCopy === true) return REMOVE_KEEPING_COPY;
+  if (command.type === 'resume' && command.former !== undefined) return RESUME_WITH_FORMER;
+  return KIND[command.type];
 }
 
 /** Throws MalformedBytes. */
@@ -171,10 +190,15 @@ function writeCommand(writer: ByteWriter, command: MapCommand): void {
     case 'resume':
     case 'undo':
       writer.varint(command.group).varint(command.epoch);
-      return writeList(writer, command.successions, ({ member, heir }) => {
+      writeList(writer, command.successions, ({ member, heir }) => {
         writeMember(writer, member);
         writer.varint(heir);
       });
+      if (command.type === 'resume' && command.former !== undefined) writeMembers(writer, command.former);
+      return;
+    case 'forget-former':
+      writer.varint(command.group).varint(command.epoch);
+      return writeMembers(writer, command.members);
     case 'join':
       writer.varint(command.group).varint(command.epoch);
       writeMember(writer, command.member);
@@ -231,6 +255,18 @@ function readCommand(reader: ByteReader): MapCommand {
       };
     case KIND.remove:
       return { type: 'remove', group: group(), epoch: epoch(), member: readMember(reader) };
+    case REMOVE_KEEPING_COPY:
+      return { type: 'remove', group: group(), epoch: epoch(), member: readMember(reader), keepsCopy: true };
+    case KIND['forget-former']:
+      return { type: 'forget-former', group: group(), epoch: epoch(), members: readMembers(reader) };
+    case RESUME_WITH_FORMER:
+      return {
+        type: 'resume',
+        group: group(),
+        epoch: epoch(),
+        successions: readSuccessions(reader),
+        former: readMembers(reader),
+      };
     case KIND.renew:
       return { type: 'renew', group: group(), epoch: epoch() };
     case KIND.resume:
@@ -239,7 +275,7 @@ function readCommand(reader: ByteReader): MapCommand {
         type: kind === KIND.undo ? 'undo' : 'resume',
         group: group(),
         epoch: epoch(),
-        successions: readList(reader, () => ({ member: readMember(reader), heir: readIncarnation(reader) })),
+        successions: readSuccessions(reader),
       };
     case KIND.join:
       return { type: 'join', group: group(), epoch: epoch(), member: readMember(reader), replaces: reader.varint() };
@@ -283,6 +319,10 @@ function readCommand(reader: ByteReader): MapCommand {
     default:
       throw new MalformedBytes(`map command of unknown kind ${kind}`);
   }
+}
+
+function readSuccessions(reader: ByteReader): readonly Succession[] {
+  return readList(reader, () => ({ member: readMember(reader), heir: readIncarnation(reader) }));
 }
 
 function writeDeclaration(writer: ByteWriter, declaration: AttributedDeclaration): void {

@@ -41,7 +41,21 @@ export type MapCommand =
       readonly members: readonly GroupMember[];
     }
   /** `member` leaves the in-sync set: a new epoch. Never leaves fewer than k in sync. */
-  | { readonly type: 'remove'; readonly group: number; readonly epoch: number; readonly member: GroupMember }
+  | {
+      readonly type: 'remove';
+      readonly group: number;
+      readonly epoch: number;
+      readonly member: GroupMember;
+      /** The member leaves to shut down, and is listed as a former member (I35). From cluster version 7 on. */
+      readonly keepsCopy?: true;
+    }
+  /** These former members are no longer listed (I35). The epoch stays. From cluster version 7 on. */
+  | {
+      readonly type: 'forget-former';
+      readonly group: number;
+      readonly epoch: number;
+      readonly members: readonly GroupMember[];
+    }
   /** A new epoch with the same members: the answer to letting go when none may leave. */
   | { readonly type: 'renew'; readonly group: number; readonly epoch: number }
   /** `member` begins to learn, in place of an earlier attempt of its node. No new epoch. */
@@ -99,7 +113,10 @@ export type MapCommand =
       readonly type: 'resume';
       readonly group: number;
       readonly epoch: number;
+      /** From cluster version 7 on, a departed member may be succeeded as well (I35). */
       readonly successions: readonly Succession[];
+      /** The former members afterwards, each of which is in sync or listed before. Left out: the list stays. From cluster version 7 on. */
+      readonly former?: readonly GroupMember[];
     }
   /**
    * I32: heirs whose journals lack the last moments are the only ones in sync, with lossGeneration + 1. Whoever else was is out, alive or not.

@@ -3,7 +3,7 @@
  * none out. It is proposed through Raft, and its group is planned anew after it has been applied; a second proposal of the same
  * command has no effect (I3).
  *
- * Within a group the order is: lives go on from disks, a loss is declared, who is gone leaves, letting go is answered, broken links are taken apart, who is
+ * Within a group the order is: lives go on from disks, a loss is declared, who is gone leaves, letting go is answered, former members are forgotten, broken links are taken apart, who is
  * about to stop leaves, learners that are gone are given up, the version floor is raised, others get the places of those who are
  * gone for good, and who is back begins to learn. Learners that are complete come in sync, few at a time, when nothing else is under way,
  * nothing has changed for a moment ({@link isCalm}) and nobody has just been asked to let go ({@link groupsToBeLetGo}). A change that takes a partition from a
@@ -13,6 +13,7 @@
 import type { Incarnation, NodeId } from '../base/ids.js';
 import { applyMapCommand, FLOOR_STEP, isSucceeded, MAX_VERSION_FLOOR } from './apply-map-command.js';
 import {
+  formerMember,
   inSyncMember,
   sameMember,
   type ClusterMap,
@@ -22,15 +23,16 @@ import {
 } from './cluster-map.js';
 import { completeLearners, isBroken } from './complete-learners.js';
 import { defaultGroups, sortedNodeIds } from './default-layout.js';
+import { canDoWithoutFormer, planDeparture, planForgetting } from './former-members.js';
 import type { LetGoRequest } from './lease-ledger.js';
 import { hasBrokenLink, linkVictim } from './link-trouble.js';
 import { isUndoDue, planAcceptLoss, planAcknowledgement } from './loss-plan.js';
 import { type MapCommand, SPARED } from './map-commands.js';
 import { planMove, withMovesMade } from './move-plan.js';
 import {
+  asksToLeave,
   hasLetGo,
   hasOutlived,
-  heirOf,
   isAlive,
   isGone,
   isSilent,
@@ -53,7 +55,8 @@ import {
   restlessGroups,
 } from './planned-hand-over.js';
 import { planReplacement } from './replacement-plan.js';
-import { hasEnoughHeirs, planResume, planUndo } from './resume-plan.js';
+import { mayGoOnFromDisks, planResume, planUndo, primariesToDisplace } from './resume-plan.js';
+import { heirOf } from './saved-copies.js';
 import { inZoneOrder } from './zones.js';
 
 /** A floor is raised when a log is so near: as many writes as a partition can take while the command goes through Raft. */
@@ -103,7 +106,10 @@ export function planLetGo(
   return restless.flatMap((group) => {
     const leaving = isUndoDue(group, map.k, observed)
       ? group.inSync.filter((member) => lives(observed, member))
-      : listOf(troubledMember(map, group, observed));
+      : [
+          ...listOf(troubledMember(map, group, observed)),
+          ...primariesToDisplace(map, group, observed).filter((member) => lives(observed, member)),
+        ];
     return leaving
       .filter((member) => primaryRoles(group, map.k, member) > 0)
       .map((member) => ({ member, group: group.id, epoch: group.epoch }));
@@ -154,7 +160,7 @@ function planColdStart({ groups, k }: ClusterMap, observed: Observations): MapCo
   const members = livingMembers(observed, sortedNodeIds([...holders]));
   const somebodyMayReturn = !groups.every((group) => isSucceeded(group, members));
   if (somebodyMayReturn) return undefined;
-  const epochs = groups.map((group) => (hasEnoughHeirs(group, k, observed) ? SPARED : group.epoch));
+  const epochs = groups.map((group) => (mayGoOnFromDisks(group, k, observed) ? SPARED : group.epoch));
   return epochs.every((epoch) => epoch === SPARED) ? undefined : { type: 'cold-start', epochs, members };
 }
 
@@ -174,6 +180,7 @@ function planGroupChange(
     planAcceptLoss(map, group, observed) ??
     planRemoval(map, group, observed) ??
     planAnswer(map, group, observed) ??
+    planForgetting(group, map.k, observed) ??
     planLinkRepair(map, group, observed) ??
     planLeave(map, group, observed) ??
     planStop(group, observed) ??
@@ -209,8 +216,10 @@ function planAnswer(map: ClusterMap, group: Group, observed: Observations): MapC
   const troubled = troubledMember(map, group, observed);
   const isTroubled = troubled !== undefined && sameMember(troubled, waiting);
   const leaves = isTroubled || leavingMembers(map, group, observed).some((member) => sameMember(member, waiting));
-  if (leaves && mayLeave(observed, group, map.k, waiting)) return { type: 'remove', group: id, epoch, member: waiting };
-  if (isTroubled) return undefined;
+  if (leaves && mayLeave(observed, group, map.k, waiting)) return planDeparture(group, observed, waiting);
+  // A new epoch would void its letting go while another acting primary has yet to let go for the same resume.
+  const isDisplaced = primariesToDisplace(map, group, observed).some((member) => sameMember(member, waiting));
+  if (isTroubled || isDisplaced) return undefined;
   return planPromotion(map, group, observed) ?? { type: 'renew', group: id, epoch };
 }
 
@@ -231,14 +240,17 @@ function planLinkRepair(map: ClusterMap, group: Group, observed: Observations): 
 /** A backup that is about to stop leaves at once. A primary lets go first, which {@link planAnswer} answers. */
 function planLeave(map: ClusterMap, group: Group, observed: Observations): MapCommand | undefined {
   const member = leavingMembers(map, group, observed).find((other) => primaryRoles(group, map.k, other) === 0);
-  return member === undefined ? undefined : { type: 'remove', group: group.id, epoch: group.epoch, member };
+  return member === undefined ? undefined : planDeparture(group, observed, member);
 }
 
 /** Whom broken links put out of the group, if k members remain without it. */
 function troubledMember(map: ClusterMap, group: Group, observed: Observations): GroupMember | undefined {
   const victim = linkVictim(map, group, observed);
   if (victim?.type !== 'member') return undefined;
-  const remain = group.inSync.filter((other) => !sameMember(other, victim.member) && remains(observed, other));
+  // A member that is leaving may have a disk that hangs, so the group must not come to depend on it.
+  const remain = group.inSync.filter(
+    (other) => !sameMember(other, victim.member) && remains(observed, other) && !asksToLeave(observed, other),
+  );
   return remain.length >= map.k ? victim.member : undefined;
 }
 
@@ -318,6 +330,7 @@ function planJoin({ k }: ClusterMap, group: Group, observed: Observations): MapC
     if (isToStayOut(observed, { nodeId, incarnation }) || isTakenOut(observed, nodeId)) return undefined;
     if (inSyncMember(group, nodeId) !== undefined) return undefined;
     if (!knowsMap(observed, nodeId)) return undefined;
+    if (formerMember(group, nodeId) !== undefined && !canDoWithoutFormer(group, k, observed)) return undefined;
     const earlier = group.joining.find((learner) => learner.nodeId === nodeId);
     if (earlier?.incarnation === incarnation && !isBroken(observed, group, earlier)) return undefined;
     // It was given up for this link: not again before the primary has stopped waiting for it.

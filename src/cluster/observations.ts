@@ -1,10 +1,9 @@
 /** What the Raft leader has observed when it plans a change of the map (map-planner.ts), and what follows from that directly. */
 import type { Incarnation, NodeId } from '../base/ids.js';
 import { primaryOf, sameMember, type Group, type GroupMember } from './cluster-map.js';
-import { RESUME_CLUSTER_VERSION } from './cluster-version.js';
 import type { Code } from './code-layout.js';
 import { quietAfterElectionMs, type EccTimings } from './ecc-timings.js';
-import type { GroupEpoch, Heartbeat, SavedLife } from './heartbeat.js';
+import type { GroupEpoch, Heartbeat } from './heartbeat.js';
 import { leaseEndMs, type Lease, type LetGoRequest } from './lease-ledger.js';
 import type { LossPolicy } from './losses.js';
 
@@ -109,6 +108,12 @@ export function isGone(observed: Observations, member: GroupMember): boolean {
   return isSucceededBy(observed, member) || isSilent(observed, member.nodeId);
 }
 
+/** Whether that life has asked to be taken out of its groups, because it is about to shut down or its disk has failed. */
+export function asksToLeave({ nodes }: Observations, { nodeId, incarnation }: GroupMember): boolean {
+  const node = nodes.get(nodeId);
+  return node?.incarnation === incarnation && node.heartbeat.leaving;
+}
+
 /** Whether the group can count on the member when another one leaves. Of nodes that stop together none is taken out: its disk is to count. */
 export function remains(observed: Observations, member: GroupMember): boolean {
   return !isGone(observed, member) && observed.nodes.get(member.nodeId)?.heartbeat.halting !== true;
@@ -116,6 +121,8 @@ export function remains(observed: Observations, member: GroupMember): boolean {
 
 /** Whether it was heard well after the end of the other. Of nodes that die together none is taken out: their journals are to count. */
 export function hasOutlived(observed: Observations, member: GroupMember, gone: GroupMember): boolean {
+  // A new leader counts the silence of a node that it has not heard from its own election, which says nothing here.
+  if (!observed.nodes.has(member.nodeId)) return false;
   const { heartbeatTimeoutMs } = observed.timings;
   const goneMs = Math.max(silentMs(observed, gone.nodeId), heartbeatTimeoutMs);
   return goneMs - silentMs(observed, member.nodeId) >= heartbeatTimeoutMs / 2;
@@ -124,32 +131,6 @@ export function hasOutlived(observed: Observations, member: GroupMember, gone: G
 /** Its last heartbeats may still be fresh. Nobody leads without being a member: an empty list is one that is not known yet. */
 export function isTakenOut({ members }: Observations, nodeId: NodeId): boolean {
   return members.length > 0 && !members.includes(nodeId);
-}
-
-/** The life of its node that heartbeats and has all that the member held of the group, if there is one (resume-plan.ts). */
-export function heirOf(observed: Observations, group: Group, member: GroupMember): Incarnation | undefined {
-  const { nodeId } = member;
-  const isThere = isOnDisk(observed, group, member) && !isSilent(observed, nodeId) && !isTakenOut(observed, nodeId);
-  return isThere ? observed.nodes.get(nodeId)?.incarnation : undefined;
-}
-
-/** Whether a newer life of its node has said so last, which may be down again. */
-export function isOnDisk(observed: Observations, group: Group, member: GroupMember): boolean {
-  return savedLifeOf(observed, group, member)?.isPartial === false;
-}
-
-/** The life of its node that heartbeats and has the member's journal of the group, whole or not, if there is one. */
-export function readerOfJournal(observed: Observations, group: Group, member: GroupMember): Incarnation | undefined {
-  const { nodeId } = member;
-  const hasRead = savedLifeOf(observed, group, member)?.isJournaled === true && isSucceededBy(observed, member);
-  const isThere = hasRead && !isSilent(observed, nodeId) && !isTakenOut(observed, nodeId);
-  return isThere ? observed.nodes.get(nodeId)?.incarnation : undefined;
-}
-
-function savedLifeOf(observed: Observations, { id }: Group, member: GroupMember): SavedLife | undefined {
-  const { nodes, clusterVersion } = observed;
-  const resumes = clusterVersion < RESUME_CLUSTER_VERSION ? [] : (nodes.get(member.nodeId)?.heartbeat.resumes ?? []);
-  return resumes.find((life) => life.group === id && life.incarnation === member.incarnation);
 }
 
 /** In how many partitions of the group the member is primary. */

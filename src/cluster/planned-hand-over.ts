@@ -22,6 +22,7 @@ import {
 import { completeLearners } from './complete-learners.js';
 import { asksForNothing, type GroupEpoch } from './heartbeat.js';
 import {
+  asksToLeave,
   type HandOverRequest,
   hasLetGo,
   isGone,
@@ -35,10 +36,8 @@ import {
 } from './observations.js';
 
 /** Whether that process life has said that it is about to stop, or its node is about to be taken out of the cluster. */
-export function isLeaving(observed: Observations, { nodeId, incarnation }: GroupMember): boolean {
-  if (observed.removing.has(nodeId)) return true;
-  const node = observed.nodes.get(nodeId);
-  return node?.incarnation === incarnation && node.heartbeat.leaving;
+export function isLeaving(observed: Observations, member: GroupMember): boolean {
+  return observed.removing.has(member.nodeId) || asksToLeave(observed, member);
 }
 
 /** Members that are leaving and may: k others remain, of whom none is leaving. */
@@ -194,9 +193,11 @@ export function isHandedOver(group: Group, k: number, observed: Observations, le
  */
 export function restlessGroups({ groups }: ClusterMap, observed: Observations): readonly Group[] {
   const resting = restingLives(observed);
-  return groups.filter(({ holders, inSync, joining, loss }) => {
+  return groups.filter(({ holders, inSync, joining, loss, former }) => {
     const isWhole = inSync.length === holders.length && joining.length === 0 && loss === 'none';
-    return !isWhole || inSync.some(({ nodeId, incarnation }) => resting.get(nodeId) !== incarnation);
+    return (
+      !isWhole || former !== undefined || inSync.some(({ nodeId, incarnation }) => resting.get(nodeId) !== incarnation)
+    );
   });
 }
 

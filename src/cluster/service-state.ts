@@ -155,6 +155,7 @@ function founders({ nodes, up, needed }: ServiceState & { type: 'founding' }): s
 function lossInWords({ loss, groups }: UnacknowledgedLoss): string {
   const hide = '`dcache cluster recover --acknowledge-loss` hides this note';
   if (loss === 'declared') return `${groupsInWords(groups)} lost data that was given up (${hide})`;
+  if (loss === 'undone') return `${groupsInWords(groups)} rolled back to what the disks had (${hide})`;
   return `all nodes were stopped, so the cache started empty (${hide})`;
 }
 

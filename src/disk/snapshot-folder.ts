@@ -4,7 +4,7 @@
  */
 import { randomUUID } from 'node:crypto';
 import { createReadStream } from 'node:fs';
-import { mkdir, open, readdir, rename, rm, type FileHandle } from 'node:fs/promises';
+import { mkdir, open, rename, rm, type FileHandle } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import {
   indexOfSnapshot,
@@ -15,6 +15,7 @@ import {
 } from '../actors/data/snapshot-files.js';
 import { crc32c } from '../base/crc32c.js';
 import { DcacheError, reasonOf } from '../base/errors.js';
+import { namesIn, syncFolder } from './folders.js';
 
 const UNFINISHED = '.unfinished';
 const READ_BYTES = 256 * 1024;
@@ -69,26 +70,16 @@ export class SnapshotFolder implements SnapshotFiles {
   }
 
   async removeUpTo(index: number, kept: readonly string[]): Promise<void> {
-    const present = await this.names();
+    const present = await namesIn(this.folder);
     const gone = present.filter((name) => (indexOfSnapshot(name) ?? Infinity) <= index && !kept.includes(name));
     await Promise.all(gone.map((name) => rm(join(this.folder, name), { force: true })));
   }
 
   /** Removes what a crash left behind. Before anything else is done with the folder. */
   async removeUnfinished(): Promise<void> {
-    const present = await this.names();
+    const present = await namesIn(this.folder);
     const left = present.filter((name) => name.endsWith(UNFINISHED));
     await Promise.all(left.map((name) => rm(join(this.folder, name), { force: true })));
-  }
-
-  /** None before the first snapshot. */
-  private async names(): Promise<readonly string[]> {
-    try {
-      return await readdir(this.folder);
-    } catch (error) {
-      if ((error as NodeJS.ErrnoException).code === 'ENOENT') return [];
-      throw error;
-    }
   }
 }
 
@@ -135,15 +126,6 @@ class FileWriter implements SnapshotWriter {
   async abort(): Promise<void> {
     await this.handle.close().catch(() => undefined); // it may be closed already
     await rm(this.unfinished, { force: true });
-  }
-}
-
-async function syncFolder(folder: string): Promise<void> {
-  const handle = await open(folder, 'r');
-  try {
-    await handle.sync();
-  } finally {
-    await handle.close();
   }
 }
 

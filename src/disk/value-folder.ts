@@ -4,12 +4,14 @@
  * leaves the groups that were done.
  */
 import { closeSync, constants, fdatasyncSync, fstatSync, openSync, readSync, write } from 'node:fs';
-import { mkdir, open, readdir, rename, rm, stat, statfs, type FileHandle } from 'node:fs/promises';
+import { mkdir, open, rename, rm, stat, statfs, type FileHandle } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { promisify } from 'node:util';
-import type { ValueDisk } from '../actors/ecc/disk/value-disk.js';
+import { DISK_RULES, type ValueDisk } from '../actors/ecc/disk/value-disk.js';
 import type { ImageSource } from '../replication/image-codec.js';
+import { hasCode, namesIn, syncFolder } from './folders.js';
+import { freeBytesIn } from './free-space.js';
 
 const UNFINISHED = 'unfinished';
 /** Steps of one turn: some MiB. */
@@ -18,11 +20,11 @@ const AT_ONCE = 32;
 const BATCH_BYTES = 2 * 1024 * 1024;
 /** So much of an image is flushed at a time: the journal's flushes wait behind whatever the file system has to write. */
 const UNFLUSHED_BYTES = 8 * BATCH_BYTES;
-/** Where there is such a flag, a write and its flush are one call to the threads that do them. */
-const FLUSHED = (constants as Partial<typeof constants>).O_DSYNC;
+/** Makes a write and its flush one call to the thread pool. On macOS the flag leaves the drive's cache unflushed, and `datasync` does not. */
+const FLUSHED = process.platform === 'linux' ? constants.O_DSYNC : undefined;
 
 /** Behind a small frame that makes the file longer: the flushes of the next ones then change nothing that the file system has to note. */
-const ZEROS_AHEAD_BYTES = 1024 * 1024;
+const ZEROS_AHEAD_BYTES = DISK_RULES.preallocatedBytes;
 const SMALL_FRAME_BYTES = ZEROS_AHEAD_BYTES / 8;
 
 interface OpenJournal {
@@ -37,6 +39,9 @@ export class ValueFolder implements ValueDisk {
   /** The last thing that was asked of the journal, and of the image of each group. */
   private readonly lines = new Map<number | 'journal', Promise<unknown>>();
   private journal: OpenJournal | undefined;
+  private making: Promise<void> | undefined;
+  /** No file is removed or replaced before this has settled. */
+  private barrier: Promise<unknown> = Promise.resolve();
 
   constructor(dataFolder: string) {
     this.path = join(dataFolder, 'values');
@@ -52,12 +57,26 @@ export class ValueFolder implements ValueDisk {
     return this.numbersOf('journal');
   }
 
+  /** Returns the paths of all images and journal files. */
+  async files(): Promise<readonly string[]> {
+    return [
+      ...(await this.groups()).map((group) => this.imageOf(group)),
+      ...(await this.journalFiles()).map((number) => this.journalOf(number)),
+    ];
+  }
+
+  /** From now on files are removed or replaced only after `work` has succeeded. If it fails, so do those operations. */
+  allowRemovalsAfter(work: Promise<unknown>): void {
+    this.barrier = Promise.all([this.barrier, work]);
+    this.barrier.catch(() => undefined); // The operations that wait for it report the error.
+  }
+
   /** @param decode yields where others may have a turn */
   async read<Result>(path: string, decode: (source: ImageSource) => Generator<void, Result>): Promise<Result> {
     const fd = openSync(path, 'r');
     try {
       // A process that was killed may have left more in the system's memory than a power cut would.
-      if (FLUSHED !== undefined) fdatasyncSync(fd);
+      if (process.platform !== 'win32') fdatasyncSync(fd);
       const steps = decode(new FileSource(fd));
       for (let count = 1; ; count++) {
         const step = steps.next();
@@ -82,8 +101,9 @@ export class ValueFolder implements ValueDisk {
 
   removeJournal(number: number): Promise<void> {
     const remove = async (): Promise<void> => {
+      await this.barrier;
       await rm(this.journalOf(number), { force: true });
-      await this.flushNames();
+      await syncFolder(this.path);
     };
     // Nothing is written to an old file, and no flush has to wait until it is gone.
     if (number < (this.journal?.number ?? 0)) return remove();
@@ -117,13 +137,15 @@ export class ValueFolder implements ValueDisk {
 
   nameImage(group: number): Promise<void> {
     return this.inLine(group, async () => {
+      await this.barrier;
       await rename(this.unfinishedOf(group), this.imageOf(group));
-      await this.flushNames();
+      await syncFolder(this.path);
     });
   }
 
   removeImage(group: number): Promise<void> {
     return this.inLine(group, async () => {
+      await this.barrier;
       await rm(this.imageOf(group), { force: true });
       await rm(this.unfinishedOf(group), { force: true });
     });
@@ -141,15 +163,12 @@ export class ValueFolder implements ValueDisk {
 
   /** What is free on its disk, and what its own files take. */
   async roomBytes(): Promise<number> {
-    const { bavail, bsize } = await statfs(dirname(this.path));
-    const paths = [
-      ...(await this.groups()).map((group) => this.imageOf(group)),
-      ...(await this.journalFiles()).map((number) => this.journalOf(number)),
-    ];
+    const freeBytes = freeBytesIn(await statfs(dirname(this.path)));
+    const paths = await this.files();
     // One may have gone meanwhile.
     const files = await Promise.allSettled(paths.map((path) => stat(path)));
     const own = files.reduce((sum, file) => sum + (file.status === 'fulfilled' ? file.value.size : 0), 0);
-    return Math.min(Number.MAX_SAFE_INTEGER, bavail * bsize + own);
+    return Math.min(Number.MAX_SAFE_INTEGER, freeBytes + own);
   }
 
   imageOf(group: number): string {
@@ -165,9 +184,9 @@ export class ValueFolder implements ValueDisk {
   }
 
   private async numbersOf(kind: string): Promise<readonly number[]> {
-    const names = await readdir(this.path).catch((error: unknown) => {
-      // What is wrong with the data folder itself is told by whoever opens the log.
-      if (hasCode(error, 'ENOENT') || hasCode(error, 'ENOTDIR')) return [];
+    const names = await namesIn(this.path).catch((error: unknown) => {
+      // What is wrong with the data directory itself is reported when the log is opened.
+      if (hasCode(error, 'ENOTDIR')) return [];
       throw error;
     });
     return names
@@ -187,7 +206,7 @@ export class ValueFolder implements ValueDisk {
     await this.closeJournal();
     await this.make();
     const file = await open(this.journalOf(number), constants.O_WRONLY | constants.O_CREAT | (FLUSHED ?? 0), 0o600);
-    await this.flushNames().catch(async (error: unknown) => {
+    await syncFolder(this.path).catch(async (error: unknown) => {
       await file.close();
       throw error;
     });
@@ -200,14 +219,14 @@ export class ValueFolder implements ValueDisk {
     await journal?.file.close();
   }
 
-  private async make(): Promise<void> {
-    const made = await mkdir(this.path, { recursive: true, mode: 0o700 });
-    if (made !== undefined) await this.flushNames(dirname(this.path));
-  }
-
-  private async flushNames(path = this.path): Promise<void> {
-    const folder = await open(path, 'r');
-    await folder.sync().finally(() => folder.close());
+  /** Concurrent callers share one attempt, so that none continues before the parent directory is flushed. */
+  private make(): Promise<void> {
+    const make = async (): Promise<void> => {
+      await mkdir(this.path, { recursive: true, mode: 0o700 });
+      await syncFolder(dirname(this.path));
+    };
+    this.making ??= make().finally(() => (this.making = undefined));
+    return this.making;
   }
 }
 
@@ -263,12 +282,13 @@ class FileSource implements ImageSource {
       return true;
     } catch (error) {
       // A bad sector costs what lies in it.
-      if (hasCode(error, 'EIO')) return false;
+      if (isMediaError(error)) return false;
       throw error;
     }
   }
 }
 
-function hasCode(error: unknown, code: string): boolean {
-  return error instanceof Error && 'code' in error && error.code === code;
+/** Whether a read failed because of what is stored there: a bad sector, or a wrong checksum of the file system. */
+export function isMediaError(error: unknown): boolean {
+  return hasCode(error, 'EIO') || hasCode(error, 'EBADMSG');
 }

@@ -35,7 +35,9 @@ function writeHeartbeat(heartbeat: Heartbeat): wire.Heartbeat {
     lastIndexes: [...heartbeat.lastIndexes],
     damaged: [...heartbeat.damaged],
     loads: [...heartbeat.loads],
-    resumes: [...heartbeat.resumes],
+    resumes: heartbeat.resumes.map((life) => ({ ...life, logs: [...life.logs] })),
+    commitsWaiting: [...heartbeat.commitsWaiting],
+    adopting: [...heartbeat.adopting],
   };
 }
 

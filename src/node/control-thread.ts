@@ -9,13 +9,12 @@ import { eventLoopScheduler } from '../actors/runtime/scheduler.js';
 import { runActorThread } from '../actors/runtime/thread-host.js';
 import { PeerServer } from '../grpc/peer-server.js';
 import { GrpcPeerTransport } from '../grpc/peer-transport.js';
-import { openRaftLog } from '../disk/lmdb/open-log.js';
 import { protect, type SecurityOptions } from '../security/node-security.js';
 import { openLogger, type LogFormat } from '../system/logger.js';
 import { SnapshotFolder, snapshotFolder } from '../disk/snapshot-folder.js';
 import { DcacheError } from '../base/errors.js';
-import { LIMITS } from '../base/limits.js';
 import type { LogLevel } from '../base/log.js';
+import { openControlLog } from './control-log.js';
 import { pulseReader } from './pulse.js';
 import { ConnectionLimit } from '../security/connection-limits.js';
 
@@ -33,6 +32,8 @@ export interface ControlThreadOptions {
   readonly pulse: SharedArrayBuffer;
   /** Where this thread publishes the node's lease (ecc mode); read by the main thread. */
   readonly lease: SharedArrayBuffer;
+  /** Where the thread that writes the Raft log publishes what it does. */
+  readonly logActivity: SharedArrayBuffer;
 }
 
 let hangUp: () => void = () => undefined;
@@ -41,7 +42,7 @@ async function createControlActor(
   options: ControlThreadOptions,
   context: ActorContext<ControlEvent>,
 ): Promise<ControlActor> {
-  const { control, dataFolder, controlListen } = options;
+  const { control, dataFolder, controlListen, logActivity } = options;
   const { nodeId, mode } = control.speaker;
   const { logger: root, close: closeLogger } = await openLogger({
     level: options.logLevel,
@@ -55,11 +56,9 @@ async function createControlActor(
     onRefused: (reason) => context.emit({ type: 'connection-refused', reason }),
     clusterVersion: () => started.actor?.speaker().clusterVersion ?? 0,
   });
-  const { log, close: closeLog } = await openRaftLog({
-    folder: dataFolder,
-    maxTailBytes: LIMITS.maxLogTailBytes,
-    journalBytes: LIMITS.journalBytes,
-  });
+  const { log, close: closeLog } = await openControlLog(mode, { dataFolder, logActivity }, (error) =>
+    context.fail(error),
+  );
   const identity = log.identity();
   if (identity !== undefined && (identity.nodeId !== nodeId || identity.mode !== mode)) {
     await closeLog();
@@ -86,6 +85,7 @@ async function createControlActor(
     control,
     {
       log,
+      logActivity,
       transport,
       files,
       scheduler: eventLoopScheduler,

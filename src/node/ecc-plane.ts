@@ -19,6 +19,7 @@ import { SnapshotFolder, snapshotFolder } from '../disk/snapshot-folder.js';
 import { assert } from '../base/assert.js';
 import { isIncarnation } from '../base/ids.js';
 import type { GroupMember } from '../cluster/cluster-map.js';
+import { overdueFlushMs } from '../cluster/ecc-timings.js';
 import type { Persist } from '../cluster/members.js';
 import { erasureCode } from '../erasure/erasure-code.js';
 import { ErasureCodec } from '../erasure/erasure-codec.js';
@@ -34,6 +35,8 @@ import { ConnectionLimit } from '../security/connection-limits.js';
 const MAX_CODEC_THREADS = 4;
 /** Everything has been answered or failed by then: this is for the answers to leave. */
 const FORWARDING_GRACE_MS = 500;
+/** For so many heartbeat timeouts the cluster has to serve before a node lets go of the files that it started with. */
+const SETTLING_TIMEOUTS = 5;
 
 export class EccPlane implements NodePlane {
   private readonly parts: NodePlaneParts;
@@ -71,6 +74,8 @@ export class EccPlane implements NodePlane {
       codecOf: (k, m) => new ErasureCodec(erasureCode(k, m), chooseKernel().kernel),
       heldBytes: () => this.store.storeStats.bytes,
       say: parts.say,
+      isClusterServing: () => this.store.isClusterServing,
+      settleMs: SETTLING_TIMEOUTS * settings.timings.heartbeatTimeoutMs,
     });
     this.loader = this.persistence;
     metrics.gauge('disk', { of: 'needed' }, () => this.persistence.report.neededBytes);
@@ -78,7 +83,11 @@ export class EccPlane implements NodePlane {
     metrics.gauge('disk', { of: 'journal' }, () => this.store.checkpoints?.journalBytes ?? 0);
     metrics.gauge('unsavedGroups', {}, () => this.persistence.report.unsavedGroups);
     this.store = new ShardStore({
-      disk: { disk: this.persistence.folder, rules: DISK_RULES, persist },
+      disk: {
+        disk: this.persistence.folder,
+        rules: { ...DISK_RULES, overdueMs: overdueFlushMs(settings.timings) },
+        persist,
+      },
       inheritance: this.persistence.inheritance,
       self: this.self,
       scheduler: eventLoopScheduler,
@@ -143,7 +152,9 @@ export class EccPlane implements NodePlane {
   /** The data port stays bound meanwhile: no other process begins to read what is not written yet. */
   async save(): Promise<void> {
     const { persistence } = this;
-    if (persistence.report.persist === 'off') return this.store.checkpoints?.disown();
+    // Until the map has decided on the files, the node may not know the setting of its cluster either.
+    if (persistence.report.persist === 'off' && persistence.inheritance.isSettled)
+      return this.store.checkpoints?.disown();
     this.parts.control()?.endHeartbeats().catch(this.parts.onFailure);
     await Promise.all([this.forwardingServer?.close(FORWARDING_GRACE_MS), persistence.stop()]);
     await persistence.write(this.store.bequeath());

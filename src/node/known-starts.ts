@@ -2,7 +2,8 @@
  * The commands that start the other nodes again, as those have said. They are needed when a node is dead and cannot be asked, so each node asks
  * all others as soon as they are there, and keeps the answers in its data folder: after a power cut the first node that is back knows them.
  */
-import { readFileSync, renameSync, writeFileSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
+import { rename, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { errorFields, type Logger } from '../base/log.js';
 import type { Member } from '../cluster/members.js';
@@ -13,6 +14,8 @@ const FILE = 'start-commands.json';
 const LOOK_MS = 2_000;
 
 export class KnownStarts {
+  /** Resolves when everything heard so far has been written. It never rejects. */
+  saved = Promise.resolve();
   private readonly path: string;
   private readonly logger: Logger;
   private readonly commands: Map<string, string>;
@@ -37,9 +40,14 @@ export class KnownStarts {
     this.asked.add(nodeId);
     if (startCommand === '' || startCommand === this.commands.get(nodeId)) return;
     this.commands.set(nodeId, startCommand);
+    this.saved = this.saved.then(() => this.save());
+  }
+
+  /** The main thread must not block on a disk that hangs. */
+  private async save(): Promise<void> {
     try {
-      writeFileSync(`${this.path}.new`, `${JSON.stringify(Object.fromEntries(this.commands), null, 2)}\n`);
-      renameSync(`${this.path}.new`, this.path);
+      await writeFile(`${this.path}.new`, `${JSON.stringify(Object.fromEntries(this.commands), null, 2)}\n`);
+      await rename(`${this.path}.new`, this.path);
     } catch (error) {
       this.logger.warn(errorFields(error), 'how other nodes are started is known only until this one stops');
     }

@@ -49,6 +49,7 @@ import type { NodeConfig } from './config.js';
 import type { ControlThreadOptions } from './control-thread.js';
 import { EccPlane } from './ecc-plane.js';
 import { CommitGauge, registerGauges } from './gauges.js';
+import { LogHealth } from './log-health.js';
 import type { NodePlane, NodePlaneParts } from './node-plane.js';
 import { Overviews } from './overviews.js';
 import { KnownStarts } from './known-starts.js';
@@ -108,6 +109,7 @@ export class Node {
   /** Of the plane. */
   private readonly store: DataPlane;
   private readonly lease = newLeaseMemory();
+  private readonly logHealth: LogHealth;
   private readonly speaker: Speaker;
   private readonly security: Security;
   private readonly topology: TopologyNews;
@@ -139,6 +141,10 @@ export class Node {
     this.logger = logger;
     this.listener = listener;
     this.speaker = newSpeaker(config);
+    this.logHealth = new LogHealth(config, logger, () => {
+      // Clients that take this node for the leader or a primary would otherwise wait for it. A lone node has no others to send them to.
+      this.store.setOutOfService(this.view?.size === 1 ? undefined : this.logHealth.problem);
+    });
     this.security = protect(config.security, {
       logger: logger.child('security'),
       onRefused: (reason) => this.metrics.counter('refusedConnections', { reason }).add(),
@@ -312,14 +318,19 @@ export class Node {
     if (config.httpListen !== undefined) await this.startHttp(config.httpListen);
     await this.plane.persistence?.read();
     const pulse = newPulseMemory();
+    const beat = pulseWriter(pulse);
     const { timings, ecc } = config;
     this.stopMeasuring = measureEventLoopDelay(this.metrics.histogram('eventLoopDelay', {}), {
       periodMs: beatMs(Math.min(timings.hangMs, ecc?.timings.leaseMs ?? Infinity)),
-      onMeasured: pulseWriter(pulse),
+      onMeasured: () => {
+        beat();
+        this.logHealth.check();
+      },
     });
     const options: ControlThreadOptions = {
       pulse,
       lease: this.lease,
+      logActivity: this.logHealth.memory,
       security: config.security,
       control: this.controlOptions(),
       controlListen: config.controlListen,
@@ -524,8 +535,8 @@ export class Node {
       guard: new ConnectionLimit(this.config.connections.http).guard(this.security.guardClients(HTTP)),
       access: this.service.access,
       health: () => healthOf(this.notServing),
-      readiness: () => healthOf(this.store.notReady),
       metrics: () => withTimeout(this.commitGauge.refresh(), SCRAPE_WAIT_MS).then(() => expose(this.metrics)),
+      readiness: () => healthOf(this.logHealth.problem ?? this.store.notReady),
       overview: (sinceMs, visitor) => this.overviews.read(sinceMs, visitor),
       keys: new KeyLookup(this.service),
       hostNames: [this.config.advertiseHost],

@@ -2,7 +2,7 @@
 import type { Checkpoints } from '../actors/ecc/disk/checkpoints.js';
 import { DISK_RULES } from '../actors/ecc/disk/value-disk.js';
 import { Inheritance } from '../actors/ecc/inheritance.js';
-import { ValueFolder } from '../disk/value-folder.js';
+import { isMediaError, ValueFolder } from '../disk/value-folder.js';
 import { presentBytes, presentTime } from '../base/amounts.js';
 import { MalformedBytes } from '../base/byte-reader.js';
 import { DcacheError, reasonOf } from '../base/errors.js';
@@ -15,13 +15,14 @@ import { JournalReplay, type ReadJournal, type ReplayParts } from '../replicatio
 import type { PersistenceReport } from '../reports/cluster-report.js';
 import { lackOfDisk } from '../reports/status/sentences.js';
 import { STANDARD_LAYOUT } from '../store/layout.js';
+import { CopyKeeper, type CopyKeeperDeps } from './copy-keeper.js';
 
 const LOOK_AT_DISK_MS = 10_000;
 const TELL_PROGRESS_MS = 2_000;
 /** Times what a node holds: its images, a journal as long, and what is being written. */
 const ROOM_WITH_JOURNAL = 2.5;
 
-export interface PersistenceParts {
+export interface PersistenceParts extends Pick<CopyKeeperDeps, 'isClusterServing' | 'settleMs'> {
   readonly self: GroupMember;
   readonly dataFolder: string;
   /** The memory cap; Infinity: there is none. */
@@ -42,6 +43,7 @@ export class Persistence {
   isReading = false;
   readonly folder: ValueFolder;
   private readonly parts: PersistenceParts;
+  private readonly copies: CopyKeeper;
   /** Groups of which the file is of no use. */
   private readonly unread: number[] = [];
   /** One after the other, and all before anything is written. */
@@ -53,7 +55,11 @@ export class Persistence {
   constructor(parts: PersistenceParts) {
     this.parts = parts;
     this.folder = new ValueFolder(parts.dataFolder);
-    this.inheritance = new Inheritance(parts.self, (group) => this.remove(group));
+    this.copies = new CopyKeeper({ ...parts, values: this.folder });
+    this.inheritance = new Inheritance(parts.self, {
+      onSpent: (group) => this.remove(group),
+      onIrreplaceable: (reason) => this.copies.keep(reason),
+    });
   }
 
   get report(): PersistenceReport {
@@ -77,9 +83,11 @@ export class Persistence {
     let left = groups.length + files.length;
     const onFile = (): void => progress.maybeSay(`${self.nodeId} reads its values: ${left--} files left`);
     this.isReading = true;
-    const read = await this.readImages(groups, onFile);
+    const read = await this.readImages(groups, files.length > 0, onFile);
     const { images, journal } = await this.replay(read, files, onFile);
     for (const image of images) this.inheritance.add(image);
+    if (this.unread.length > 0 || (await this.copies.hasUndecidedFiles().catch(refuse)))
+      this.inheritance.noteUnreadFile();
     if (journal !== undefined) this.parts.checkpoints()?.continueFrom(journal);
     this.isReading = false;
     const bytes = images.reduce((sum, image) => sum + heldBytesOf(image), 0);
@@ -87,7 +95,11 @@ export class Persistence {
     if (bytes > 0) say(`${self.nodeId} has read its values, ${presentBytes(bytes)}, in ${time}`);
   }
 
-  private async readImages(groups: readonly number[], onFile: () => void): Promise<readonly ReadImage[]> {
+  private async readImages(
+    groups: readonly number[],
+    hasJournal: boolean,
+    onFile: () => void,
+  ): Promise<readonly ReadImage[]> {
     const { maxBytes } = this.parts;
     const images: ReadImage[] = [];
     let bytes = 0;
@@ -100,7 +112,7 @@ export class Persistence {
       if (bytes + more <= maxBytes || image.cut !== undefined) {
         bytes += image.cut === undefined ? more : 0;
         images.push(image);
-      } else if (image.lives.length === 0) {
+      } else if (image.lives.length === 0 || (image.hasDeparted === true && !hasJournal)) {
         discard(image, this.inheritance.pool);
         this.unread.push(group);
       } else this.refuseForMemory();
@@ -117,17 +129,19 @@ export class Persistence {
     const replay = new JournalReplay(read, { pool: this.inheritance.pool, layout: STANDARD_LAYOUT, codecOf });
     for (const number of files) {
       onFile();
-      const take = (source: ImageSource): Generator<void, void> => {
+      const take = function* (source: ImageSource): Generator<void, void> {
         const bytes = new Uint8Array(source.leftBytes);
-        if (!source.readInto(bytes)) throw new Error(`journal-${number} cannot be read to its end`);
-        return replay.take(number, bytes);
+        if (source.readInto(bytes)) yield* replay.take(number, bytes);
+        else replay.skipUnreadable(number);
       };
       await this.folder.read(this.folder.journalOf(number), take).catch((error: unknown) => {
+        if (isMediaError(error)) return replay.skipUnreadable(number);
         this.refuse(reasonOf(error), error instanceof MalformedBytes ? 'start the release that wrote them' : READABLE);
       });
     }
     for (const number of replay.damagedFiles) {
       const file = this.folder.journalOf(number);
+      this.inheritance.noteUnreadFile();
       logger.warn(
         { file },
         'a file of the journal is damaged or missing: what rests on it is refilled from other nodes',
@@ -141,6 +155,7 @@ export class Persistence {
 
   /** The folder is this process's from now on. */
   async start(): Promise<void> {
+    this.copies.hold();
     this.later(() => this.folder.removeUnfinished());
     for (const group of this.unread) this.remove(group);
     const look = (): void => this.later(() => this.lookAtDisk());
@@ -150,9 +165,9 @@ export class Persistence {
     this.parts.checkpoints()?.open();
   }
 
-  stop(): Promise<void> {
+  async stop(): Promise<void> {
     clearInterval(this.timer);
-    return this.chores;
+    await Promise.all([this.chores, this.copies.stop()]);
   }
 
   /** After `stop`. Rejects with DISK_FULL if one of them could not be written, having written the others. */
@@ -169,6 +184,7 @@ export class Persistence {
       progress.maybeSay(`${self.nodeId} writes its values: ${left} left; a second signal ends it without them`);
     };
     const failures: unknown[] = [];
+    if (images.length > 0) await this.copies.releaseIfServed();
     await closed?.catch((error: unknown) => failures.push(error));
     for (const image of images) {
       await this.folder
@@ -196,8 +212,8 @@ export class Persistence {
       if (damaged > 0) logger.warn({ file, damaged }, 'blocks of a file of values are damaged: they are rebuilt');
       return image;
     } catch (error) {
-      if (!(error instanceof MalformedBytes)) this.refuse(reasonOf(error), READABLE);
-      logger.warn({ file }, `a file of values is left out, and its part rebuilt from other nodes: ${error.message}`);
+      if (!(error instanceof MalformedBytes) && !isMediaError(error)) this.refuse(reasonOf(error), READABLE);
+      logger.warn({ file }, `a file of values is left out, and its part rebuilt from other nodes: ${reasonOf(error)}`);
       this.unread.push(group);
       return undefined;
     }
@@ -214,6 +230,7 @@ export class Persistence {
   }
 
   private remove(group: number): void {
+    this.copies.hold();
     // At once, so that it is ahead of the next image of that group.
     const removed = this.folder.removeImage(group);
     this.later(() => removed);

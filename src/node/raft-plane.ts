@@ -135,6 +135,10 @@ export class RaftPlane implements NodePlane, DataPlane {
     );
   }
 
+  setOutOfService(reason: string | undefined): void {
+    this.router.outOfService = reason;
+  }
+
   get notServing(): string | undefined {
     return this.router.notServing;
   }

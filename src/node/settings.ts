@@ -220,7 +220,7 @@ export const SETTINGS = {
   /** A snapshot is taken when the log has grown by this much. */
   snapshotBytes: {
     kind: 'whole number',
-    description: 'take a snapshot when the log has grown by this many bytes',
+    description: 'take a snapshot when the log has grown by this many bytes (in ecc mode by 8 MiB at most)',
     default: 64 * 1024 * 1024,
   },
   /** Entries of the log kept behind a snapshot. */

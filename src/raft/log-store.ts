@@ -38,10 +38,14 @@ export interface LogBatch {
  * is a commit index that moves alone: it is remembered and written with the next batch, since losing it costs nothing but where
  * `commitDurably` is for.
  * After DISK_FULL or DATA_CORRUPT the log takes no more writes.
+ * A log that has `deferUntilDurable` returns before its writes are durable. They become durable in the order in which they were made.
  */
 export interface RaftLog extends RaftStorage {
   /** Where it is, for messages to people. */
   readonly location: string;
+
+  /** Runs `task` once all writes so far are durable. Returns false, and does not run it, if they are durable already. */
+  deferUntilDurable?(task: () => void): boolean;
 
   /** Undefined in a fresh log. */
   identity(): LogIdentity | undefined;

@@ -3,7 +3,7 @@
  * process has until the map says what that is good for (docs/replication.md, I29). An image owns the memory in it.
  */
 import type { ClusterId, Incarnation, NodeId } from '../base/ids.js';
-import { type Group, type GroupMember, placeOf } from '../cluster/cluster-map.js';
+import { formerMember, type Group, type GroupMember, placeOf } from '../cluster/cluster-map.js';
 import type { PartitionStore } from '../store/partition-store.js';
 import type { SlabPool } from '../store/slab-pool.js';
 import type { EntryHeader } from './entry-codec.js';
@@ -32,6 +32,8 @@ export interface GroupHoldings {
   readonly logStarts: readonly number[];
   /** Of which this is all that they have acknowledged. None: there are only bytes, which a learner need not be sent. */
   readonly lives: readonly Incarnation[];
+  /** The node had handed the group over, so k others were in sync without it (I35). */
+  readonly hasDeparted?: boolean;
   readonly partitions: readonly PartitionImage[];
   readonly parity: LooseShards;
   readonly kept: SegmentCandidates;
@@ -69,14 +71,23 @@ export function isUndecided(image: GroupImage, group: Group, mapIndex: number, s
   // A learner may have been declared, and be promoted after its end.
   const named = [...group.inSync, ...group.joining].find(({ nodeId }) => nodeId === self.nodeId)?.incarnation;
   if (named === self.incarnation) return false;
-  return mapIndex < image.mapIndex || (named !== undefined && image.lives.includes(named));
+  const candidates = [named, formerMember(group, self.nodeId)?.incarnation];
+  return mapIndex < image.mapIndex || image.lives.some((life) => candidates.includes(life));
+}
+
+/** Returns the name by which a journal refers to the image. A shutdown image has the last of its lives, and serial 0 (I36). */
+export function nameOf({ cut, lives }: GroupImage): CutName {
+  return cut ?? { life: lives.at(-1) ?? 0, serial: 0 };
 }
 
 /** Whether it is of the place that its node has now, and of nothing that has begun empty since. */
 export function fitsPlace(image: GroupImage, group: Group): boolean {
-  const { nodeId, place, logStarts } = image;
-  const hasBegunAnew = heldPositions(image).some((position) => group.logStarts[position] !== logStarts[position]);
-  return placeOf(group, nodeId) === place && !hasBegunAnew;
+  return placeOf(group, image.nodeId) === image.place && !hasBegunAnew(image, group);
+}
+
+/** Whether a partition in the image has started empty since the image was cut. */
+export function hasBegunAnew(image: ImageHead, group: Group): boolean {
+  return heldPositions(image).some((position) => group.logStarts[position] !== image.logStarts[position]);
 }
 
 /** Memory that is in it. */

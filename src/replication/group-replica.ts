@@ -60,6 +60,11 @@ export class GroupReplica {
     );
   }
 
+  /** Whether a primary here has entries that wait until the former members of the group are forgotten (I35). */
+  get waitsToCommit(): boolean {
+    return this.group.former !== undefined && this.roles.primaries.some(({ waitsToCommit }) => waitsToCommit);
+  }
+
   /** The partition that this node leads, if it does. */
   primary(position: number): Primary | undefined {
     const holding = this.roles.holdings[position];
@@ -206,7 +211,9 @@ export class GroupReplica {
   // ------------------------------------------------------------------ what others are told
 
   /** This group's part of a DataReport. */
-  report(nowMs: number): Pick<DataReport, 'letGo' | 'declarations' | 'brokenJoins' | 'unacknowledged' | 'lastIndexes'> {
+  report(
+    nowMs: number,
+  ): Pick<DataReport, 'letGo' | 'declarations' | 'brokenJoins' | 'unacknowledged' | 'lastIndexes' | 'commitsWaiting'> {
     const { id: group, epoch } = this.group;
     const { primaries } = this.roles;
     const broken = new Set(primaries.flatMap((primary) => primary.brokenJoins()));
@@ -218,6 +225,7 @@ export class GroupReplica {
       }
     }
     return {
+      commitsWaiting: this.waitsToCommit ? [group] : [],
       letGo: this.letGoEpoch === epoch ? [{ group, epoch }] : [],
       declarations: primaries.flatMap((primary) => primary.declarations()),
       brokenJoins: [...broken].map((joinIndex) => ({ group, joinIndex })),

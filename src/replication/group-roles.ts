@@ -8,6 +8,7 @@
  */
 import { assert, assertNever } from '../base/assert.js';
 import {
+  isFormer,
   learnersOf,
   membersOf,
   placeOf,
@@ -84,6 +85,8 @@ export class GroupRoles {
   /** Until the roles of the life that this one goes on with are taken up. */
   private inherited: readonly PartitionImage[] = [];
   private attempt = 0;
+  /** This node has handed over and is a former member: it keeps its state for its image, as a backup without a primary (I35). */
+  private hasDeparted = false;
   /** Position that this node holds, or learns for. */
   private readonly place: number;
 
@@ -177,9 +180,11 @@ export class GroupRoles {
       place < 0 || place === this.place,
       'a replica has one place in its group: whoever gets another one begins with another replica',
     );
+    this.hasDeparted = isFormer(group, self) && !hasLost && (this.hasDeparted || this.isInSync);
     this.group = group;
     const joinIndex = group.joining.find((member) => sameMember(member, self))?.joinIndex ?? 0;
-    const isOutOrAnew = !this.isInSync && (joinIndex === 0 || joinIndex !== this.attempt || hasLost);
+    const isOutOrAnew =
+      !this.isInSync && !this.hasDeparted && (joinIndex === 0 || joinIndex !== this.attempt || hasLost);
     if (hasBegunAnew || isOutOrAnew) this.layDown();
     // It belongs to what was lost, in whatever role, or will never be of use again.
     const isKeptOver = hasBegunAnew || (hasLost && !this.isInSync) || place < 0;
@@ -195,7 +200,7 @@ export class GroupRoles {
 
   /** Gives memory back that this node, while it has no part in the group, holds only to be spared a transfer. */
   giveBackKept(): void {
-    if (!this.isInSync && this.attempt === 0) this.giveUpKept();
+    if (!this.isInSync && !this.hasDeparted && this.attempt === 0) this.giveUpKept();
   }
 
   /** The process ends, and acknowledges nothing any more: all roles are laid down, and what they had is handed over. */
@@ -206,7 +211,8 @@ export class GroupRoles {
     const { id: group, logStarts } = this.group;
     const lives = partitions.length > 0 ? [this.parts.self.incarnation] : [];
     const parity = this.parity?.takeOut() ?? { shards: [], owed: [] };
-    return { group, place: this.place, logStarts, lives, partitions, parity, kept: this.candidates };
+    const { place, hasDeparted, candidates: kept } = this;
+    return { group, place, logStarts, lives, hasDeparted, partitions, parity, kept };
   }
 
   private takeOut(position: number): PartitionImage | undefined {
@@ -258,8 +264,8 @@ export class GroupRoles {
   private takeRole(position: number): void {
     const { group } = this;
     const { self, k } = this.parts;
-    const role = roleIn(group, k, position, self);
     const holding = this.holdings[position];
+    const role = this.hasDeparted && holding !== undefined ? 'backup' : roleIn(group, k, position, self);
     switch (role) {
       case 'none':
         this.drop(position);
@@ -333,11 +339,13 @@ export class GroupRoles {
       holder: group.holders[position] ?? self.nodeId,
       versionFloor: group.versionFloor,
       undone: group.undone,
+      hasFormerMembers: group.former !== undefined,
     };
   }
 
   private receiverConfiguration(position: number): ReceiverConfiguration {
-    return { epoch: this.group.epoch, primary: primaryOf(this.group, position), joinIndex: this.attempt };
+    const primary = this.hasDeparted ? undefined : primaryOf(this.group, position);
+    return { epoch: this.group.epoch, primary, joinIndex: this.attempt };
   }
 
   private inherit({ partitions, parity }: GroupHoldings): void {

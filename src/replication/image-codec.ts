@@ -39,6 +39,8 @@ import { readBegin, readFacts, readList, writeBegin, writeFacts } from './transf
 import { openImages } from './transfer-stream.js';
 
 const FORMAT = 1;
+/** Has the same layout, and says that the node had handed the group over. It is written from cluster version 7 on. */
+const FORMAT_OF_DEPARTED = 2;
 const FRAME_HEAD_BYTES = 8;
 
 /** Bytes that are looked at when their turn has come. */
@@ -119,9 +121,12 @@ export function readHead(reader: ByteReader): ImageHead {
   };
 }
 
-function headFrame(image: ImageHead & Pick<GroupImage, 'lives' | 'cut'>, partitions: number): Uint8Array {
+function headFrame(
+  image: ImageHead & Pick<GroupImage, 'lives' | 'cut' | 'hasDeparted'>,
+  partitions: number,
+): Uint8Array {
   return frame((writer) => {
-    writeHead(writer.uint8(FORMAT), image);
+    writeHead(writer.uint8(image.hasDeparted === true ? FORMAT_OF_DEPARTED : FORMAT), image);
     writeList(writer, image.lives, (life) => writer.varint(life));
     writeList(writer, image.cut ? [image.cut] : [], ({ life, serial }) => writer.varint(life).varint(serial));
     writer.varint(partitions);
@@ -263,9 +268,10 @@ class ImageReader {
 
   *read(): Generator<void, ReadImage> {
     const reader = this.frame();
-    readFormat(reader, 'file of values', FORMAT);
+    const format = readFormat(reader, 'file of values', FORMAT, FORMAT_OF_DEPARTED);
     const head = {
       ...readHead(reader),
+      hasDeparted: format === FORMAT_OF_DEPARTED,
       lives: readList(reader, () => readIncarnation(reader)),
       cut: readList(reader, () => ({ life: reader.varint(), serial: reader.varint() }))[0],
     };

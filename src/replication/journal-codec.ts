@@ -9,7 +9,7 @@
  *   entry   := 3 group position index epoch bytes                in place of that index and all behind it
  *   durable := 4 group position index                            on the disks of all members up to here
  *   begin   := 5 clusterId nodeId mapIndex group place logStart* the group is empty here
- *   cut     := 6 group life serial                               the group is here as the image of that name has it
+ *   cut     := 6 group life serial                               the group is here as the image of that name has it (group-image.ts, nameOf)
  *   revoke  := 7 group                                           nothing is known of the group from here on
  *
  * A frame is written when the one before it is flushed. So one that is wrong is the torn end of the file, unless a right one follows.

@@ -11,7 +11,7 @@ import type { ErasureCodec } from '../erasure/erasure-codec.js';
 import { seedOfCluster, SipKeyHash } from '../store/key-hash.js';
 import { PartitionStore } from '../store/partition-store.js';
 import { EMPTY_HEADER } from './entry-codec.js';
-import { discard, heldPositions, type ImageHead } from './group-image.js';
+import { discard, heldPositions, type ImageHead, nameOf } from './group-image.js';
 import type { ImageMemory, ReadImage } from './image-codec.js';
 import { framesIn, type JournalLife, type JournalRecord, recordsIn } from './journal-codec.js';
 import type { LogEntry } from './messages.js';
@@ -72,6 +72,12 @@ export class JournalReplay {
     if (isDamaged) this.onDamaged(file);
   }
 
+  /** Takes the place of `take` for a file that cannot be read. A bad sector at its end must not pass for a torn write. */
+  skipUnreadable(file: number): void {
+    this.files.set(file, 0);
+    this.onDamaged(file);
+  }
+
   /** Hands all images over. No journal: there were no files. */
   finish(): { readonly images: readonly ReadImage[]; readonly journal: ReadJournal | undefined } {
     const { images, files, lives, mapIndex, firstFiles } = this;
@@ -108,7 +114,9 @@ export class JournalReplay {
         return this.begin(file, this.emptyImage(record.head));
       case 'cut': {
         const image = this.images.get(record.group);
-        if (image?.cut?.life !== record.name.life || image.cut.serial !== record.name.serial) return;
+        if (image === undefined) return;
+        const { life, serial } = nameOf(image);
+        if (life !== record.name.life || serial !== record.name.serial) return;
         this.images.delete(record.group);
         return this.begin(file, image);
       }

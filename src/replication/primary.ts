@@ -49,6 +49,8 @@ export interface PartitionConfiguration {
   readonly versionFloor: number;
   /** How often the group has gone back to its disks; left out: never. */
   readonly undone?: number | undefined;
+  /** The map lists former members of the group, so nothing new may be committed (I35). */
+  readonly hasFormerMembers?: boolean;
 }
 
 export interface PrimaryParts {
@@ -139,6 +141,11 @@ export class Primary {
   /** Its store has changes that are not committed. */
   get isAhead(): boolean {
     return this.newest !== undefined && this.lastIndex > this.commitIndex;
+  }
+
+  /** Whether it has entries that it may not commit before the former members of the group are forgotten (I35). */
+  get waitsToCommit(): boolean {
+    return this.configuration.hasFormerMembers === true && this.lastIndex > this.knownCommitted();
   }
 
   /** `flush` has nothing to do until something happens. */
@@ -425,11 +432,17 @@ export class Primary {
       index = Math.min(index, peer.matched);
       flushed = Math.min(flushed, peer.flushed);
     }
+    if (this.configuration.hasFormerMembers === true) index = Math.min(index, this.knownCommitted());
     if (index > this.commitIndex) this.commitThrough(index);
     log.durableIndex = Math.max(log.durableIndex, Math.min(flushed, this.commitIndex));
     if (hasLearners) learners.maybeCount(this.commitIndex);
     this.maybeTakeOver();
     this.releases.free(this.appliedEverywhere());
+  }
+
+  /** A backup may know of more committed entries than a primary that has just taken over. */
+  private knownCommitted(): number {
+    return Math.max(this.commitIndex, ...this.backups.map(({ applied }) => applied));
   }
 
   private commitThrough(index: number): void {

@@ -23,7 +23,11 @@ describe('bundle/', () => {
   });
 
   test('has the threads where those look for them who start them', () => {
-    for (const file of ['bundle/node/control-thread.js', 'bundle/threads/codec-pool/worker.js']) {
+    for (const file of [
+      'bundle/node/control-thread.js',
+      'bundle/node/log-thread.js',
+      'bundle/threads/codec-pool/worker.js',
+    ]) {
       expect([file, existsSync(join(ROOT, file))]).toEqual([file, true]);
     }
   });

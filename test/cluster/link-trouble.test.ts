@@ -49,3 +49,16 @@ test('an Append that is young is no trouble', () => {
   const report = { unacknowledged: [{ nodeId: life(4).nodeId, ageMs: 1_500 }] };
   expect(linkVictim(MAP, groupOf(MAP), observe(MAP, 5, { 1: { report } }))).toBeUndefined();
 });
+
+test('a node that acknowledges nothing leaves every group, although only one of its links has timed out yet', () => {
+  const map = newMap(2, 1);
+  const almost = { unacknowledged: [{ nodeId: life(3).nodeId, ageMs: 1_450 }] };
+  const observed = observe(map, 3, { 1: { report: almost }, 2: { report: waitingFor(3) } });
+  const victims = map.groups.flatMap((group) => linkVictim(map, group, observed) ?? []);
+  expect(victims).toEqual([0, 1].map(() => ({ type: 'member', member: life(3) })));
+});
+
+test('an end that has asked to leave goes first, although it is the primary', () => {
+  const observed = observe(MAP, 5, { 1: { report: { leaving: true } }, 4: { report: waitingFor(1) } });
+  expect(linkVictim(MAP, groupOf(MAP), observed)).toEqual({ type: 'member', member: life(1) });
+});

@@ -174,6 +174,7 @@ test('a life that has not been answered in this term takes the place of no other
   expect(hear(listening, life(1))).toMatchObject({ leaseMs: 0, term: TERM });
   expect(hearAnswered(listening, life(1), NOW, TERM - 1)).toMatchObject({ leaseMs: 0 });
   expect(incarnationOf1()).toBe(life(1, 2).incarnation);
+  for (const number of [2, 3, 4, 5]) hear(listening, life(number));
   expect(listening.plan(NOW)[0]).toMatchObject({ type: 'remove', member: life(1) });
 });
 

@@ -1,20 +1,20 @@
 import { describe, expect, test } from 'vitest';
 import { applyMapCommand } from '../../src/cluster/apply-map-command.js';
 import { troublesOf } from '../../src/cluster/loss-plan.js';
-import { type MapCommand, SPARED } from '../../src/cluster/map-commands.js';
+import { type MapCommand, SPARED, type Succession } from '../../src/cluster/map-commands.js';
 import { decodeMap, encodeMap } from '../../src/cluster/map-codec.js';
 import { planLetGo } from '../../src/cluster/map-planner.js';
 import type { Observations } from '../../src/cluster/observations.js';
 import { applyAll, groupOf, life, lives, newMap, nodes } from './some-maps.js';
-import { observe, planMapChange, TIMINGS } from './some-observations.js';
+import { NOW, observe, planMapChange, TIMINGS } from './some-observations.js';
 
 type Changes = NonNullable<Parameters<typeof observe>[2]>;
 
 /** Group 0: data on n1, n2, n3, parity on n4, n5. */
 const MAP = { ...newMap(3, 2), groups: newMap(3, 2).groups.slice(0, 1) };
 const SILENT = { heardMsAgo: TIMINGS.heartbeatTimeoutMs, leased: false };
-const STOPPED = { isJournaled: false, isPartial: false };
-const PARTIAL = { isJournaled: true, isPartial: true };
+const STOPPED = { isJournaled: false, isPartial: false, logs: [] };
+const PARTIAL = { isJournaled: true, isPartial: true, logs: [] };
 const EMPTY = { incarnation: 2, leased: false };
 
 /** These nodes are back with what their first lives had of group 0. */
@@ -24,8 +24,17 @@ function heirs(numbers: readonly number[], changed: Changes[number] = {}, kind =
 }
 
 function resume(...numbers: number[]): Extract<MapCommand, { type: 'resume' }> {
-  const successions = numbers.map((number) => ({ member: life(number), heir: life(number, 2).incarnation }));
-  return { type: 'resume', group: 0, epoch: 1, successions };
+  return {
+    type: 'resume',
+    group: 0,
+    epoch: 1,
+    successions: successionsOf(numbers),
+    former: numbers.map((number) => life(number)),
+  };
+}
+
+function successionsOf(numbers: readonly number[]): readonly Succession[] {
+  return numbers.map((number) => ({ member: life(number), heir: life(number, 2).incarnation }));
 }
 
 function plan(changes: Changes, changed: Partial<Observations> = {}): MapCommand | undefined {
@@ -36,7 +45,7 @@ describe('heirs', () => {
   test('are put in at once when all are back, in a new epoch and without a loss', () => {
     expect(plan(heirs([1, 2, 3, 4, 5], { cameMsAgo: 50 }))).toEqual(resume(1, 2, 3, 4, 5));
     const after = applyAll(MAP, [resume(1, 2, 3, 4, 5)]);
-    expect(groupOf(after)).toEqual({ ...groupOf(MAP), epoch: 2, inSync: lives(5, 2) });
+    expect(groupOf(after)).toEqual({ ...groupOf(MAP), epoch: 2, inSync: lives(5, 2), former: lives(5) });
   });
 
   test('wait a while for the others, and for ever while they are too few', () => {
@@ -96,10 +105,21 @@ test('of nodes that stop together the first is not taken out', () => {
 });
 
 describe('journals that lack the last moments', () => {
-  const undo = (...numbers: number[]): MapCommand => ({ ...resume(...numbers), type: 'undo' });
+  const undo = (...numbers: number[]): MapCommand => ({
+    type: 'undo',
+    group: 0,
+    epoch: 1,
+    successions: successionsOf(numbers),
+  });
 
   test('count for nothing while enough members live', () => {
     expect(plan(heirs([1, 5], {}, PARTIAL))?.type).toBe('remove');
+  });
+
+  test('are not given up by a new leader for the sake of members that it has not heard yet', () => {
+    const unheard = { incarnation: 0, leased: false };
+    const changes = { ...heirs([5], {}, PARTIAL), 2: unheard, 3: unheard, 4: unheard };
+    expect(plan(changes, { leadsSinceMs: NOW - 100 })).toBeUndefined();
   });
 
   test('are gone back to when all nodes have ended, instead of a cold start, and that is told', () => {

@@ -69,13 +69,32 @@ export const someMapCommand: fc.Arbitrary<MapCommand> = fc.oneof(
     groups: some(some(someNodeId)),
     members: some(someGroupMember),
   }),
-  fc.record({ type: fc.constant('remove' as const), group: someNumber, epoch: someNumber, member: someGroupMember }),
+  fc.record(
+    {
+      type: fc.constant('remove' as const),
+      group: someNumber,
+      epoch: someNumber,
+      member: someGroupMember,
+      keepsCopy: fc.constant(true as const),
+    },
+    { requiredKeys: ['type', 'group', 'epoch', 'member'] },
+  ),
   fc.record({
-    type: fc.constant('resume' as const),
+    type: fc.constant('forget-former' as const),
     group: someNumber,
     epoch: someNumber,
-    successions: some(fc.record({ member: someGroupMember, heir: someIncarnation })),
+    members: some(someGroupMember),
   }),
+  fc.record(
+    {
+      type: fc.constant('resume' as const),
+      group: someNumber,
+      epoch: someNumber,
+      successions: some(fc.record({ member: someGroupMember, heir: someIncarnation })),
+      former: some(someGroupMember),
+    },
+    { requiredKeys: ['type', 'group', 'epoch', 'successions'] },
+  ),
   fc.record({ type: fc.constant('renew' as const), group: someNumber, epoch: someNumber }),
   fc.record({
     type: fc.constant('join' as const),
@@ -146,9 +165,11 @@ export const someMap: fc.Arbitrary<ClusterMap> = fc
           loss: fc.constantFrom(...LOSS_NOTICES),
           logStarts: some(someNumber),
           versionFloor: someNumber,
+          former: fc.oneof(fc.constant([]), some(someGroupMember)),
         })
-        .map((group) => ({
+        .map(({ former, ...group }) => ({
           ...group,
+          ...(former.length > 0 && { former }),
           acting: group.acting.map((place) => (place === null ? null : (group.holders[place] ?? null))),
         })),
     ),
@@ -171,6 +192,9 @@ export const someHeartbeat = fc.record({
   loads: fc.constant([]),
   packedFrom: fc.constant(0),
   zone: fc.constant(''),
+  keepsCopy: fc.constant(false),
+  commitsWaiting: fc.constant([]),
+  adopting: fc.constant([]),
   halting: fc.constant(false),
   resumes: fc.constant([]),
   leaving: fc.boolean(),

@@ -171,7 +171,18 @@ describe.each([
     packedFrom: 4,
     leaving: true,
     halting: true,
-    resumes: [{ group: 2, incarnation: 2 ** 47, isJournaled: true, isPartial: true }],
+    resumes: [
+      {
+        group: 2,
+        incarnation: 2 ** 47,
+        isJournaled: true,
+        isPartial: true,
+        logs: [{ position: 1, appliedIndex: 2 ** 40, appliedEpoch: 3, lastIndex: 2 ** 41, lastEpoch: 4 }],
+      },
+    ],
+    keepsCopy: true,
+    commitsWaiting: [0, 3],
+    adopting: [2],
     refillPaused: true,
     damaged: [{ group: 3, epoch: 4 }],
   };
@@ -202,6 +213,7 @@ describe.each([
             ...(version === 1
               ? { mostPlaces: 0, loads: [], packedFrom: 0, zone: '', halting: false, resumes: [] }
               : {}),
+            ...(version === 1 ? { keepsCopy: false, commitsWaiting: [], adopting: [] } : {}),
           },
         },
         { type: 'heartbeat-reply', reply: FULL_REPLY },

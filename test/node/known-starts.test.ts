@@ -14,8 +14,9 @@ beforeEach(() => {
   folder = mkdtempSync(join(tmpdir(), 'dcache-starts-'));
   starts = new KnownStarts(folder, recordingLogger());
 });
-afterEach(() => {
+afterEach(async () => {
   starts.stop();
+  await starts.saved;
   vi.useRealTimers();
   rmSync(folder, { recursive: true });
 });
@@ -23,9 +24,10 @@ afterEach(() => {
 const viewOf = (...missing: string[]): ClusterView =>
   ({ nodeId: 'n1', members: ['n1', 'n2', 'n3'].map((nodeId) => ({ nodeId })), missing }) as unknown as ClusterView;
 
-test('what a node has said last is known after this one was started anew', () => {
+test('what a node has said last is known after this one was started anew', async () => {
   starts.hear({ nodeId: 'n3', startCommand: 'dcache node start --id n3 --data-dir /a' });
   starts.hear({ nodeId: 'n3', startCommand: 'dcache node start --id n3 --data-dir /b' });
+  await starts.saved;
   const again = new KnownStarts(folder, recordingLogger());
   expect(again.commandOf('n3')).toBe('dcache node start --id n3 --data-dir /b');
   expect(again.commandOf('n2')).toBe('');

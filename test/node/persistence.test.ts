@@ -1,12 +1,13 @@
-import { existsSync, mkdtempSync, rmSync } from 'node:fs';
+import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { beforeEach, expect, test } from 'vitest';
+import { beforeEach, expect, test, vi } from 'vitest';
 import { NULL_LOGGER } from '../../src/base/log.js';
 import { Persistence } from '../../src/node/persistence.js';
 import type { GroupImage } from '../../src/replication/group-image.js';
 import { lackOfDisk } from '../../src/reports/status/sentences.js';
 import { life } from '../cluster/some-maps.js';
+import { until } from '../support/until.js';
 import { someImage } from '../replication/some-images.js';
 import { SegmentCandidates } from '../../src/replication/reusable-segments.js';
 
@@ -19,9 +20,14 @@ beforeEach(() => {
   return () => rmSync(dataFolder, { recursive: true });
 });
 
-function under(maxBytes: number): Persistence {
+function under(maxBytes: number, isClusterServing = false): Persistence {
   const node = { self: life(1, 3), dataFolder, maxBytes, logger: NULL_LOGGER };
-  const unused = { checkpoints: () => undefined, codecOf: () => expect.unreachable('there is no journal') };
+  const unused = {
+    isClusterServing: () => isClusterServing,
+    settleMs: 0,
+    checkpoints: () => undefined,
+    codecOf: () => expect.unreachable('there is no journal'),
+  };
   return new Persistence({ ...node, ...unused, persist: () => 'stop', heldBytes: () => 1, say: () => undefined });
 }
 
@@ -53,4 +59,72 @@ test('what would only have spared a transfer gives way, once the folder is this 
   await next.start();
   await next.stop();
   expect(existsSync(file)).toBe(false);
+});
+
+test('the image of a node that had handed over gives way to a lower cap', async () => {
+  await under(Infinity).write([{ ...IMAGE, hasDeparted: true }]);
+  const next = under(1_000);
+  await next.read();
+  expect(next.inheritance.isSettled).toBe(true);
+});
+
+test.each(['group-3', 'journal-1'])('an I/O error in %s is damage, and no reason to refuse the start', async (name) => {
+  mkdirSync(join(dataFolder, 'values'));
+  writeFileSync(join(dataFolder, 'values', name), '');
+  const persistence = under(Infinity);
+  vi.spyOn(persistence.folder, 'read').mockRejectedValue(Object.assign(new Error('i/o error'), { code: 'EIO' }));
+  await persistence.read();
+  expect(persistence.inheritance.lives).toEqual([]);
+});
+
+/** Starts a node on an image that it has no memory for, and so deletes. */
+async function startWithoutTheImage(isClusterServing: boolean): Promise<Persistence> {
+  await under(Infinity).write([{ ...IMAGE, lives: [] }]);
+  const persistence = under(1_000, isClusterServing);
+  await persistence.read();
+  await persistence.start();
+  return persistence;
+}
+
+const setAside = (): readonly string[] =>
+  readdirSync(join(dataFolder, 'set-aside'), { recursive: true, encoding: 'utf8' }).sort();
+
+test('a deleted file survives under a second name until the cluster serves, also across starts', async () => {
+  await (await startWithoutTheImage(false)).stop();
+  expect(setAside()).toEqual([expect.stringMatching(/^pending-/), expect.stringMatching(/^pending-.*group-3$/)]);
+  const next = await startWithoutTheImage(true);
+  await until('the second names are gone', () => !existsSync(join(dataFolder, 'set-aside')));
+  await next.stop();
+});
+
+test('nothing is deleted once files could not be set aside', async () => {
+  await under(Infinity).write([IMAGE]);
+  const persistence = under(Infinity);
+  await persistence.read();
+  writeFileSync(join(dataFolder, 'set-aside'), '');
+  persistence.inheritance.onStale('a reason');
+  await expect(persistence.folder.removeImage(3)).rejects.toThrow('could not be set aside');
+  await persistence.stop();
+  expect(existsSync(join(dataFolder, 'values', 'group-3'))).toBe(true);
+});
+
+test('files that an earlier process left undecided are watched like unread ones', async () => {
+  await (await startWithoutTheImage(false)).stop();
+  const next = under(Infinity);
+  const noted = vi.spyOn(next.inheritance, 'noteUnreadFile');
+  await next.read();
+  expect(noted).toHaveBeenCalledOnce();
+});
+
+test('files that turn out to be irreplaceable are set aside for good', async () => {
+  const persistence = await startWithoutTheImage(false);
+  persistence.inheritance.onStale('a reason');
+  await persistence.stop();
+  const next = await startWithoutTheImage(true);
+  await until(
+    'nothing is pending',
+    () => !readdirSync(join(dataFolder, 'set-aside')).some((name) => name.startsWith('pending')),
+  );
+  await next.stop();
+  expect(setAside()).toEqual([expect.stringMatching(/^\d{4}-/), expect.stringMatching(/^\d{4}-.*group-3$/)]);
 });

@@ -1,6 +1,6 @@
 /** Nodes of ecc mode come back with their values. */
-import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
 import { expect } from 'vitest';
 import { eccScene, setAll, untilRedundant } from './ecc-scene.js';
 import { readAll, type Scene } from './harness.js';
@@ -132,6 +132,81 @@ eccScene(
 
     await scene.until('it is set', async () => (await scene.cli(['cluster', 'persist', 'stop'])).exitCode === 0);
     await scene.until('the files are gone', () => scene.founders.every((id) => filesOf(scene, id).length === 0));
+  },
+  RS_2_1,
+);
+
+/** These tests depend on no node being taken out for its silence, however busy the machine is. */
+const PATIENT = { 'heartbeat-timeout-ms': '20000', 'link-timeout-ms': '60000' };
+
+async function stopBy(scene: Scene, id: string, signal: 'SIGTERM' | 'SIGKILL'): Promise<void> {
+  scene.node(id).signal(signal);
+  await scene.node(id).ended;
+}
+
+function setAsideAt(scene: Scene, id: string): readonly string[] {
+  const folder = join(dirname(folderOf(scene, id)), 'set-aside');
+  const names = existsSync(folder) ? readdirSync(folder).filter((name) => !name.startsWith('pending')) : [];
+  return names.flatMap((name) => readdirSync(join(folder, name)));
+}
+
+eccScene(
+  'a shutdown by signals tolerates one killed node, a start with `always` tolerates a kill of all, and a lone copy is set aside',
+  async (scene) => {
+    await scene.startAll(PATIENT);
+    await fill(scene);
+    await expectAll(scene);
+    await stopBy(scene, 'n1', 'SIGTERM');
+    await stopBy(scene, 'n2', 'SIGKILL');
+    await stopBy(scene, 'n3', 'SIGTERM');
+    await startAgain(scene);
+    await expectAll(scene);
+
+    await stopCluster(scene);
+    await Promise.all(scene.founders.map((id) => scene.start(id, { persist: 'always' })));
+    await setAll(scene, scene.client(), [['first', 'word']]);
+    await killAll(scene);
+    await startAgain(scene);
+    await expectAll(scene);
+    expect(await readAll(scene, scene.client(), ['first'])).toEqual(['word']);
+    expect(scene.founders.flatMap((id) => setAsideAt(scene, id))).toEqual([]);
+
+    await stopCluster(scene);
+    for (const id of ['n1', 'n2']) rmSync(folderOf(scene, id), { recursive: true });
+    await startAgain(scene);
+    await scene.node('n3').says('files of values are set aside');
+    expect(setAsideAt(scene, 'n3')).toHaveLength(12);
+  },
+  RS_2_1,
+);
+
+eccScene(
+  'volume snapshots from three moments come back with every key that all of them have, and the rollback is reported',
+  async (scene) => {
+    await scene.startAll({ ...PATIENT, persist: 'always' });
+    await fill(scene);
+    const dataOf = (id: string): string => dirname(folderOf(scene, id));
+    for (const id of scene.founders) {
+      scene.node(id).signal('SIGSTOP');
+      cpSync(dataOf(id), `${dataOf(id)}-snapshot`, { recursive: true });
+      scene.node(id).signal('SIGCONT');
+      for (const round of [1, 2, 3])
+        await setAll(
+          scene,
+          scene.client(),
+          KEYS.slice(0, 200).map((key) => [`${key}:${round}`, id]),
+        );
+    }
+    await killAll(scene);
+    for (const id of scene.founders) {
+      rmSync(dataOf(id), { recursive: true });
+      cpSync(`${dataOf(id)}-snapshot`, dataOf(id), { recursive: true });
+    }
+    await startAgain(scene);
+    await expectAll(scene);
+    expect((await scene.cli(['cluster', 'status'])).stdout).toContain('may be undone');
+    await scene.node('n3').says('files of values are set aside');
+    expect(setAsideAt(scene, 'n3')).toContain('journal-1');
   },
   RS_2_1,
 );

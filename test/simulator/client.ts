@@ -6,6 +6,7 @@ import { FirstCluster } from '../../src/grpc/cluster-bond.js';
 import { assert } from '../../src/base/assert.js';
 import { asDcacheError, DcacheError } from '../../src/base/errors.js';
 import type { Prng } from '../../src/base/prng.js';
+import { CLOCK_OFFSET_CLUSTER_VERSION } from '../../src/cluster/cluster-version.js';
 import type { Ask } from '../../src/service/ask.js';
 import { STANDARD_LAYOUT } from '../../src/store/layout.js';
 import { isWrite, type KvReply, type KvRequest } from '../../src/store/requests.js';
@@ -14,6 +15,7 @@ import type { KvResult } from '../checker/kv-model.js';
 import { trueWallMs } from './clock.js';
 import { maybeAlone, rephrase } from './rephrase.js';
 import type { HashWork } from './hashes.js';
+import type { SimNode } from './node.js';
 import { RequestSender } from './requests.js';
 import { SimThread } from './thread.js';
 import { REFUSED_INCREMENT, toRequest, toResult, Workload, type Operation } from './workload.js';
@@ -73,7 +75,8 @@ export class SimClient {
   start(): void {
     const { maxThinkMs } = this.world.parameters.workload;
     this.thread.after(this.prng.between(0, maxThinkMs), () => {
-      if (!this.stopped) void this.work().then(() => this.start());
+      if (this.stopped) return;
+      void (this.world.areClientsIdle ? this.pause(LONGEST_PAUSE_MS) : this.work()).then(() => this.start());
     });
   }
 
@@ -138,6 +141,10 @@ export class SimClient {
   /** Corrects all clocks, and then writes a key with an absolute expiry time. To be called when everything is healed. */
   async checkAbsoluteTime(maxRetries: number): Promise<void> {
     const { expiry, time, nodes, reach } = this.world;
+    // A cluster that was founded only after the healing logs no clock offsets until its version has risen.
+    const isTooOld = ({ life }: SimNode): boolean =>
+      life?.view?.role === 'leader' && life.view.clusterVersion < CLOCK_OFFSET_CLUSTER_VERSION;
+    while (nodes.some(isTooOld)) await this.pause(LONGEST_PAUSE_MS);
     // Few runs would otherwise end with a large offset in the log of this very key.
     if (this.words.chance(1, 2)) {
       for (const { clock } of nodes) clock.jump(2 * ABSOLUTE_LIFE_MS);

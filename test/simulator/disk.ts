@@ -37,6 +37,8 @@ export class SimDisk implements RaftLog {
   readonly location = 'simulated';
   /** Unique in a run. */
   readonly serial: number;
+  /** No write completes. Only a log that has a thread of its own can hang in a simulation. */
+  isHung = false;
   /** Files that hold the state of snapshots. */
   readonly folder: SnapshotFolder = { files: new Map(), onRemove: () => this.checkSnapshot() };
   private readonly observer: DiskObserver;
@@ -79,6 +81,7 @@ export class SimDisk implements RaftLog {
 
   /** Writes take their usual time, and no crash is planned. */
   recover(): void {
+    this.isHung = false;
     this.extraWriteMs = 0;
     this.plannedCrash = undefined;
   }

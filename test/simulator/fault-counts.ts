@@ -51,7 +51,8 @@ const STOP_FAULTS = ['killed while it writes its values', 'old values put back']
 /** In runs with journals, which are more than a third (scenario/ecc-parameters.ts). */
 export const POWER_CUT = 'power of all machines cut';
 export const DISK_FULL = 'disk of values full';
-const JOURNAL_FAULTS = [POWER_CUT, DISK_FULL, 'write of a journal torn'] as const;
+export const DISK_HUNG = 'disk of values hung';
+const JOURNAL_FAULTS = [POWER_CUT, DISK_FULL, DISK_HUNG, 'write of a journal torn'] as const;
 
 export type FaultKind =
   | (typeof JOURNAL_FAULTS)[number]

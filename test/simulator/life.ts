@@ -23,6 +23,7 @@ import { CrashedInWrite, type SimDisk } from './disk.js';
 import type { FaultCounts } from './fault-counts.js';
 import { Hop } from './hop.js';
 import type { Invariants } from './invariants.js';
+import { logInThread } from './log-thread.js';
 import { SimPeerTransport, type PeerListener, type PeerWorld } from './peer-links.js';
 import type { RequestListener, RequestWorld } from './requests.js';
 import type { Parameters } from './scenario/parameters.js';
@@ -72,6 +73,8 @@ export class Life implements PeerListener {
   readonly disk: SimDisk;
   readonly controlThread: SimThread;
   readonly dataThread: SimThread;
+  /** Writes the Raft log in ecc mode. */
+  private readonly logThread: SimThread;
   /** Stops with a machine that is paused as a whole. */
   readonly machine: MachineClock;
   readonly control: ControlActor;
@@ -102,11 +105,18 @@ export class Life implements PeerListener {
     const threadOptions = { machine: this.machine, clockRate, onDefect };
     this.controlThread = new SimThread(time, threadOptions);
     this.dataThread = new SimThread(time, threadOptions);
+    this.logThread = new SimThread(time, threadOptions);
     const hop = (from: SimThread, to: SimThread): Hop =>
       new Hop({ time, from, to, maxDelayMs: parameters.maxHopMs, prng: prng.fork() });
     this.toControl = hop(this.dataThread, this.controlThread);
     this.toData = hop(this.controlThread, this.dataThread);
-    disk.mount({ onWritten: (durationMs) => this.controlThread.block(durationMs), crash: options.crash });
+    const { controlThread, logThread } = this;
+    const writingThread = speaker.mode === 'ecc' ? logThread : controlThread;
+    disk.mount({ onWritten: (durationMs) => writingThread.block(durationMs), crash: options.crash });
+    const log =
+      speaker.mode === 'ecc'
+        ? logInThread(disk, logThread, hop(controlThread, logThread), hop(logThread, controlThread))
+        : { log: disk };
     this.transport = new SimPeerTransport(world, { host, thread: this.controlThread }, prng.fork(), (message) =>
       world.invariants.onSend(disk, message),
     );
@@ -138,7 +148,7 @@ export class Life implements PeerListener {
         ...controlOptions,
       },
       {
-        log: disk,
+        ...log,
         transport: this.transport,
         files: new SimSnapshotFiles(disk.folder, this.controlThread, parameters.disk.maxFileStepMs, prng.fork()),
         scheduler: this.controlThread,
@@ -235,6 +245,7 @@ export class Life implements PeerListener {
   end(): void {
     this.controlThread.end();
     this.dataThread.end();
+    this.logThread.end();
     this.disk.unmount();
     this.world.onEnded(this.host);
   }

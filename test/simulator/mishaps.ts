@@ -35,6 +35,7 @@ export class Mishaps {
     this.healed = true;
     const { world } = this;
     world.trace.record(world.time.nowMs, 'world', 'healed');
+    world.areClientsIdle = false;
     world.network.heal();
     world.mode.onHealed();
     for (const node of world.nodes) {

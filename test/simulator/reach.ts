@@ -25,6 +25,8 @@ const IN_ECC_MODE = [
   'reads answered near',
   'copies recalled',
   'near reads put off',
+  'departed members put back in sync',
+  'shutdown images adopted by a journal',
 ] as const;
 
 export type Situation = (typeof IN_ANY_MODE)[number] | (typeof IN_ECC_MODE)[number];

@@ -80,6 +80,8 @@ export class World implements LifeWorld {
   /** Of what becomes of the users. */
   readonly userLots: Prng;
   snapshotsSent = 0;
+  /** Clients start no operations while this is set. */
+  areClientsIdle = false;
   private diskCount = 0;
   private firstDefect: Defect | undefined;
 

@@ -50,6 +50,8 @@ const PIECES_A_STEP = 3;
 export class MemoryDisk implements ValueDisk {
   /** Nothing more can be written; files can be removed. */
   isFull = false;
+  /** Nothing that is asked completes or fails. */
+  isHung = false;
   /** What is asked is done before the call returns. */
   isAtOnce = false;
   /** For whoever checks that nothing in that file is needed. */
@@ -150,7 +152,7 @@ export class MemoryDisk implements ValueDisk {
 
   private workLater(line: Chore[]): void {
     this.later(() => {
-      this.work(line);
+      if (!this.isHung) this.work(line);
       if (line.length > 0) this.workLater(line);
     });
   }

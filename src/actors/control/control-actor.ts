@@ -5,8 +5,10 @@
  * Its life: `Founding` finds the node's place (a data folder that has one skips that), then the node is a `Participant` until the
  * end. All handlers are synchronous, so whatever calls them — mailbox, transport, timer — finds consistent state.
  */
+import { LIMITS } from '../../base/limits.js';
 import { Prng } from '../../base/prng.js';
 import type { DataReport, GroupEpoch } from '../../cluster/heartbeat.js';
+import { overdueFlushMs } from '../../cluster/ecc-timings.js';
 import type { Persist } from '../../cluster/members.js';
 import type { LossPreview } from '../../cluster/loss-plan.js';
 import type { Speaker } from '../../cluster/speaker.js';
@@ -24,6 +26,7 @@ import { type ControlOptions, type ControlParts, type ControlRequests } from './
 import type { ControlEvent } from './events.js';
 import { Founding } from './founding.js';
 import { JoinRequests } from './join-requests.js';
+import { LogWatch } from './log-watch.js';
 import { MainWatchdog } from './main-watchdog.js';
 import { notLeading, Participant } from './participant.js';
 import { PeerBook, PeerGate } from './peer-gate.js';
@@ -43,6 +46,7 @@ export class ControlActor implements PeerHandler {
   private readonly prng: Prng;
   private readonly snapshots: SnapshotKeeper;
   private readonly mainWatchdog: MainWatchdog;
+  private readonly logWatch: LogWatch | undefined;
   /** While the node looks for its place. */
   private founding: Founding | undefined;
   /** From when it has one. */
@@ -64,8 +68,18 @@ export class ControlActor implements PeerHandler {
     this.prng = new Prng(options.seed);
     this.identity = new ClusterIdentity(parts.log, options.speaker, () => this.state.members.version);
     this.mainWatchdog = new MainWatchdog(parts.mainPulse, options.timings.hangMs, (hangs) => this.onMainHangs(hangs));
-    const { log, files, logger } = parts;
-    this.snapshots = new SnapshotKeeper({ log, files, logger, policy: options.snapshots });
+    const { log, logActivity, files, logger } = parts;
+    if (logActivity !== undefined && options.ecc !== undefined) {
+      this.logWatch = new LogWatch(logActivity, overdueFlushMs(options.ecc.timings), (isOverdue) => {
+        if (isOverdue) this.handOverLeadership();
+      });
+    }
+    // In ecc mode the whole log is in memory.
+    const minLogBytes = Math.min(
+      options.snapshots.minLogBytes,
+      options.ecc === undefined ? Infinity : LIMITS.maxLogTailBytes,
+    );
+    this.snapshots = new SnapshotKeeper({ log, files, logger, policy: { ...options.snapshots, minLogBytes } });
     this.state = new ClusterState({
       log,
       identity: this.identity,
@@ -322,6 +336,7 @@ export class ControlActor implements PeerHandler {
         this.clock.onRole();
         this.emitView();
       },
+      isLogOverdue: () => this.isLogOverdue,
       fail: (error) => this.context.fail(error),
     });
     this.onMembersChanged();
@@ -342,11 +357,16 @@ export class ControlActor implements PeerHandler {
 
   private onTicks(count: number, isAwake: boolean): void {
     // Nobody could be served here: leadership goes to somebody who can.
-    if (this.mainWatchdog.hangs(this.parts.scheduler.nowMs())) return;
+    if (this.mainWatchdog.hangs(this.parts.scheduler.nowMs()) || this.isLogOverdue) return;
     for (let i = 0; i < count; i++) this.participant?.tick();
     if (!isAwake) return;
     this.participant?.onAwake();
     this.emitView();
+  }
+
+  /** I38: a node that cannot write its log cannot apply the map either. It falls silent, so that the others go on without it. */
+  private get isLogOverdue(): boolean {
+    return this.logWatch?.check(this.parts.scheduler.nowMs()) === true;
   }
 
   private onMainHangs(hangs: boolean): void {

@@ -75,6 +75,8 @@ export interface ControlOptions {
 
 export interface ControlParts {
   readonly log: RaftLog;
+  /** Where the thread that writes the log publishes what it does (log-watch.ts). Left out if the control thread writes it. */
+  readonly logActivity?: SharedArrayBuffer;
   readonly transport: PeerTransport;
   readonly files: SnapshotFiles;
   readonly scheduler: Scheduler;

@@ -30,6 +30,7 @@ export interface EccControlParts extends Pick<
   /** Between two heartbeats of Raft's leader. */
   readonly raftHeartbeatMs: number;
   readonly state: ClusterState;
+  readonly isLogOverdue: () => boolean;
   emit(event: ControlEvent): void;
 }
 
@@ -59,6 +60,7 @@ export class EccControl {
       scheduler,
       logger,
       mainPulse,
+      isLogOverdue: parts.isLogOverdue,
       latestMs: this.latestMs,
       leader: () => this.softState.leader,
       send: (leader, heartbeat) => this.sendHeartbeat(leader, heartbeat),

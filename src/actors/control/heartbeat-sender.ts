@@ -34,6 +34,8 @@ export interface HeartbeatSenderParts {
   readonly logger: Logger;
   /** See ControlParts. */
   readonly mainPulse: () => number;
+  /** No heartbeats are sent while a write to the Raft log is overdue (I38). */
+  readonly isLogOverdue: () => boolean;
   /** Raft id, 0 while none is known. */
   readonly leader: () => number;
   /** May get lost. */
@@ -123,7 +125,7 @@ export class HeartbeatSender {
     const leader = this.parts.leader();
     const nowMs = scheduler.nowMs();
     if (this.isStopped || this.waitsForJournal) return;
-    if (this.mainWatchdog.hangs(nowMs) || leader === 0) return;
+    if (this.mainWatchdog.hangs(nowMs) || this.parts.isLogOverdue() || leader === 0) return;
     const sequence = this.leases.begin(nowMs);
     this.parts.send(leader, { ...this.report, ...self, zone, sequence, answeredIn: this.answeredIn });
   }

@@ -52,6 +52,7 @@ export interface ParticipantParts extends Omit<ControlParts, 'files' | 'close'> 
   readonly emitLater: (event: ControlEvent) => void;
   /** This node has another role, or knows another leader. */
   readonly onSoftState: () => void;
+  readonly isLogOverdue: () => boolean;
   /** The log cannot be read or written, or there is a defect: the node must not go on. */
   readonly fail: (error: unknown) => void;
 }

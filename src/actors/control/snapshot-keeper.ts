@@ -127,6 +127,8 @@ export class SnapshotKeeper {
   }
 
   private removeOldFiles(): void {
+    // I0: the log on disk may still name an older snapshot.
+    if (this.log.deferUntilDurable?.(() => this.removeOldFiles()) === true) return;
     const snapshot = this.log.snapshot();
     if (snapshot === 'unavailable') return;
     const named = this.currentFile()?.name;

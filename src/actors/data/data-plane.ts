@@ -37,6 +37,8 @@ export interface DataPlane {
    * from, NO_LEADER while the node has no part in the cluster yet.
    */
   scrub(): ScrubRun;
+  /** Refuses all requests with this reason, until it is called with undefined. */
+  setOutOfService(reason: string | undefined): void;
   /** Why this node cannot serve now, for people; undefined when it can. */
   readonly notServing: string | undefined;
   /** What requests fail with that only wait, because too few nodes are up; undefined while waiting is of use. */

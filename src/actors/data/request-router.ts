@@ -26,6 +26,8 @@ export abstract class RequestRouter<Parts extends RequestRouterParts> {
   protected view: ClusterView | undefined;
   /** What keeps this node from taking part, if something does. */
   protected obstacle: string | undefined;
+  /** Why this node refuses all requests for the time being, so that clients turn to other nodes. */
+  outOfService: string | undefined;
   protected draining = false;
   private readonly backoff: RetryBackoff;
   private parked: PendingRequest[] = [];
@@ -61,6 +63,9 @@ export abstract class RequestRouter<Parts extends RequestRouterParts> {
   /** @param request valid (store/requests.ts). @param forwarded it comes from another node, so it is answered here or not at all. */
   ask(request: KvRequest, timeoutMs: number, forwarded: boolean, caller: Caller): void {
     if (this.draining) return caller.onFailure(stopping());
+    if (this.outOfService !== undefined) {
+      return caller.onFailure(new DcacheError('NO_LEADER', `${this.outOfService}; ask another node`));
+    }
     const pending = this.pending.accept(request, timeoutMs, forwarded, caller);
     if (pending !== undefined) this.route(pending);
   }

@@ -10,19 +10,7 @@ const SAME_REPORT_MS = 500;
 
 export function reportOf(
   replicas: Iterable<Pick<Replica, 'report'>>,
-  node: Pick<
-    DataReport,
-    | 'mapIndex'
-    | 'packedFrom'
-    | 'freeBytes'
-    | 'mostPlaces'
-    | 'loads'
-    | 'leaving'
-    | 'halting'
-    | 'resumes'
-    | 'refillPaused'
-    | 'damaged'
-  >,
+  node: Omit<DataReport, keyof ReturnType<Replica['report']>>,
   nowMs: number,
 ): DataReport {
   const parts = [...replicas].map((replica) => replica.report(nowMs));
@@ -32,6 +20,7 @@ export function reportOf(
   }
   return {
     ...node,
+    commitsWaiting: parts.flatMap(({ commitsWaiting }) => commitsWaiting),
     letGo: parts.flatMap(({ letGo }) => letGo),
     declarations: parts.flatMap(({ declarations }) => declarations),
     brokenJoins: parts.flatMap(({ brokenJoins }) => brokenJoins),

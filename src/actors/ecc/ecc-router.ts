@@ -59,6 +59,7 @@ export class EccRouter extends RequestRouter<EccRouterParts> {
   /** Why this node cannot serve now; undefined when it can. */
   get notServing(): string | undefined {
     if (this.draining) return 'the node is stopping';
+    if (this.outOfService !== undefined) return this.outOfService;
     const { map, view, hindrance: obstacle } = this;
     if (view === undefined) return 'the node is starting';
     const trouble = this.shortage ?? this.parts.troubles.worst;

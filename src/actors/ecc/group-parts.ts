@@ -55,6 +55,8 @@ export interface NodeParts {
   giveBack(pending: PendingRequest): void;
   /** Why nothing can be written now, while the journal waits for a disk that has failed. */
   diskTrouble(): DcacheError | undefined;
+  /** Whether acknowledgements wait for a disk that has failed or hangs. */
+  isDiskStuck(): boolean;
   /** What this node has read of that group from its disk is less than it had acknowledged. */
   onOldDisk(group: number): void;
 }

@@ -9,6 +9,7 @@ interface SteppingGroup {
   /** Whether services have come or gone. */
   step(nowMs: number): boolean;
   readonly handOver: { step(nowMs: number): boolean };
+  readonly replica: { readonly waitsToCommit: boolean };
 }
 
 export interface GroupStepsParts {
@@ -16,8 +17,8 @@ export interface GroupStepsParts {
   readonly reclaim: Pick<MemoryReclaim, 'isUnderWay' | 'step'>;
   /** A partition has, or has lost, its service here. */
   onRoles(): void;
-  /** A group has been let go of as planned. */
-  onHandedOver(): void;
+  /** The Raft leader has to act: a group has been let go of as planned, or a commit waits for it. */
+  onReportDue(): void;
 }
 
 export class GroupSteps {
@@ -45,13 +46,13 @@ export class GroupSteps {
     const { scheduler, reclaim } = this.parts;
     const nowMs = scheduler.nowMs();
     let rolesChanged = false;
-    let handedOver = false;
+    let isReportDue = false;
     for (const group of groups) {
       if (group.step(nowMs)) rolesChanged = true;
-      if (group.handOver.step(nowMs)) handedOver = true;
+      if (group.handOver.step(nowMs) || group.replica.waitsToCommit) isReportDue = true;
     }
     if (rolesChanged) this.parts.onRoles();
-    if (handedOver) this.parts.onHandedOver();
+    if (isReportDue) this.parts.onReportDue();
     if (reclaim.isUnderWay) reclaim.step();
   }
 

@@ -4,7 +4,7 @@
  */
 import { assert } from '../../base/assert.js';
 import type { NodeId } from '../../base/ids.js';
-import type { Group, GroupMember } from '../../cluster/cluster-map.js';
+import { departedMembers, type Group, type GroupMember } from '../../cluster/cluster-map.js';
 import {
   CLOCK_OFFSET_CLUSTER_VERSION,
   COLLECTIONS_CLUSTER_VERSION,
@@ -21,6 +21,9 @@ import { HandOver } from './hand-over.js';
 import type { MeteredPlace } from './load-meter.js';
 import { PartitionService } from './partition/partition-service.js';
 import { ReadConfirmation } from './read-confirmation.js';
+
+/** Long enough for an orchestrator to stop the remaining nodes after the first one has handed over. */
+const DEFERRED_UPKEEP_MS = 30_000;
 
 export class LocalGroup implements GroupPort {
   readonly id: number;
@@ -45,6 +48,8 @@ export class LocalGroup implements GroupPort {
   private readonly needed: (readonly [position: number, number: number])[] = [];
   /** What waits here may have waited for the disk. */
   private hasDiskNews = false;
+  /** Since when the map lists departed members; undefined while it lists none. */
+  private departedSinceMs: number | undefined;
 
   constructor(group: Group, newReplica: (port: GroupPort) => Replica, parts: GroupParts) {
     const { spec, scheduler, links, logger } = parts;
@@ -54,7 +59,7 @@ export class LocalGroup implements GroupPort {
     this.recovery = new Recovery(group, replica, { primary: (position) => this.services[position]?.primary }, parts);
     const asking = { self: spec.self, k: spec.k, scheduler, send: links.send.bind(links) };
     this.confirmation = parts.confirmsReads ? new ReadConfirmation(group, asking) : undefined;
-    const isStuck = (): boolean => parts.diskTrouble() !== undefined;
+    const isStuck = (): boolean => parts.isDiskStuck();
     this.handOver = new HandOver({ group: group.id, replica, logger, services: () => this.led(), isStuck });
   }
 
@@ -154,6 +159,19 @@ export class LocalGroup implements GroupPort {
     this.recovery.onMap(group);
     this.replica.onMap(group);
     this.confirmation?.onMap(group);
+    this.noteDeparted(group);
+  }
+
+  /** Whether expiry and cleaning wait, because their entries would invalidate the image of a node that has just handed over (I35 b). */
+  get defersUpkeep(): boolean {
+    if (this.departedSinceMs === undefined) return false;
+    const { scheduler, spec } = this.parts;
+    return !spec.memory.isShort && scheduler.nowMs() - this.departedSinceMs < DEFERRED_UPKEEP_MS;
+  }
+
+  private noteDeparted(group: Group): void {
+    if (departedMembers(group).length === 0) this.departedSinceMs = undefined;
+    else this.departedSinceMs ??= this.parts.scheduler.nowMs();
   }
 
   letGo(epoch: number): void {
@@ -254,6 +272,7 @@ export class LocalGroup implements GroupPort {
       isHindered: this.parts.isHindered,
       shortage: () => this.parts.shortage() ?? this.parts.troubles.withoutMember({ group: this.id, position }),
       diskTrouble: () => this.parts.diskTrouble(),
+      isDiskStuck: () => this.parts.isDiskStuck(),
       onChanged: () => this.parts.steps.later(this),
       giveBack: (pending) => this.parts.giveBack(pending),
     });

@@ -3,10 +3,12 @@
  * memory, scrubbing, transfers. No request comes by here.
  */
 import { EMPTY_MAP, placeOf, type ClusterMap, type Group, type GroupMember } from '../../cluster/cluster-map.js';
+import { FORMER_MEMBERS_CLUSTER_VERSION } from '../../cluster/cluster-version.js';
 import type { GroupEpoch } from '../../cluster/heartbeat.js';
 import { TransferWatch, type TransferReport } from '../../recovery/transfer-watch.js';
 import { type GroupImage, heldBytesOf } from '../../replication/group-image.js';
 import type { Checkpoints } from './disk/checkpoints.js';
+import type { KeptGroup } from './disk/kept-group.js';
 import type { GroupParts, NodeParts } from './group-parts.js';
 import type { Inheritance } from './inheritance.js';
 import { GroupSteps } from './group-steps.js';
@@ -29,13 +31,13 @@ export interface LocalGroupsParts extends NodeParts {
   readonly newReplica?: typeof newGroupReplica;
   readonly inheritance: Inheritance;
   /** Undefined: nothing is written while the node runs. */
-  readonly checkpoints: Pick<Checkpoints, 'of' | 'close'> | undefined;
+  readonly checkpoints: Pick<Checkpoints, 'of' | 'close' | 'tryAdopt'> | undefined;
   /** Between two scrubs of everything that is here; 0: none by itself. */
   readonly scrubIntervalMs: number;
   /** A partition has, or has lost, its service here. */
   onRoles(): void;
-  /** A group has been let go of as planned. */
-  onHandedOver(): void;
+  /** See GroupStepsParts. */
+  onReportDue(): void;
 }
 
 export class LocalGroups {
@@ -75,7 +77,7 @@ export class LocalGroups {
         this.listServices();
         parts.onRoles();
       },
-      onHandedOver: () => parts.onHandedOver(),
+      onReportDue: () => parts.onReportDue(),
     });
     this.groupParts = {
       ...parts,
@@ -154,7 +156,7 @@ export class LocalGroups {
 
   onMap(map: ClusterMap, mapIndex: number): void {
     const { spec, inheritance, checkpoints } = this.parts;
-    const images = inheritance.settle(spec.clusterId, map, mapIndex);
+    const images = inheritance.settle(spec.clusterId, map, mapIndex, (image) => checkpoints?.tryAdopt(image) === true);
     for (const group of map.groups) this.leaveOldPlace(group);
     this.map = map;
     for (const group of map.groups) {
@@ -172,13 +174,19 @@ export class LocalGroups {
           (port) => newReplica(group, { ...spec, inherited, journal }, port),
           this.groupParts,
         );
-        if (journal !== undefined) journal.isLacking = (inherited?.damaged ?? 0) > 0;
+        if (journal !== undefined)
+          journal.isLacking = (inherited?.damaged ?? 0) > 0 || this.mustReplaceAdopted(journal);
         this.lacksInherited ||= inherited !== undefined;
         this.groups.set(group.id, local);
       }
     }
     this.pump();
     this.closeLeft();
+  }
+
+  /** Without the list of former members (I36), the group falls back to cutting a regular image as earlier releases do. */
+  private mustReplaceAdopted({ hasAdopted }: KeptGroup): boolean {
+    return hasAdopted && this.groupParts.clusterVersion() < FORMER_MEMBERS_CLUSTER_VERSION;
   }
 
   /**
@@ -206,6 +214,7 @@ export class LocalGroups {
       holders: old.holders.map((holder) => (holder === nodeId ? successor : holder)),
       inSync: old.inSync.filter(isOther),
       joining: old.joining.filter(isOther),
+      former: [],
       acting: old.acting.map((acting) => (acting === nodeId ? null : acting)),
     });
     this.pump();
@@ -275,7 +284,9 @@ export class LocalGroups {
       const { primary } = service;
       if (primary.serving) primary.store.cap.policy = this.parts.spec.memory.rules.policy;
       service.forgetSettled();
-      this.keepUp(service);
+    }
+    for (const group of this.groups.values()) {
+      if (!group.defersUpkeep) for (const service of group.led()) this.keepUp(service);
     }
     for (const group of this.groups.values()) group.upkeep();
     if (this.upkeeps++ % UPKEEPS_PER_ADOPTION !== 0 && !this.parts.spec.memory.isShort) return;

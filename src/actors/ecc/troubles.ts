@@ -82,7 +82,9 @@ function errorOf({ group, over, silent, isLost }: GroupTrouble): DcacheError {
   if (isLost) {
     const gone = `${listed(over)} cannot come back with what ${over.length === 1 ? 'it' : 'they'} held`;
     const wayOut = '`dcache cluster recover --accept-data-loss` says what can be kept, and goes on without the rest';
-    return new DcacheError('DATA_LOSS', `group ${group} has lost more than its parity can bear: ${gone}; ${wayOut}`);
+    const first = silent.length === 0 ? '' : `start ${listed(silent)} first if you can; `;
+    const what = `group ${group} has lost more than its parity can bear: ${gone}`;
+    return new DcacheError('DATA_LOSS', `${what}; ${first}${wayOut}`);
   }
   const waits = `group ${group} waits for ${listed(silent)}: too few nodes that are in sync there are up`;
   return new DcacheError('NOT_ENOUGH_NODES', `${waits}; start what is missing`);

@@ -159,6 +159,7 @@ export class Router extends RequestRouter<RouterParts> {
   /** Why this node cannot serve now; undefined when it can. */
   get notServing(): string | undefined {
     if (this.draining) return 'the node is stopping';
+    if (this.outOfService !== undefined) return this.outOfService;
     if (this.view === undefined) return 'the node is starting';
     if (this.leads() || this.leaderAddress() !== undefined) return undefined;
     return noLeaderError(this.view, this.obstacle).message;

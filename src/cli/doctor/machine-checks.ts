@@ -1,5 +1,6 @@
 /** What a node needs of this machine: Node, compiled addons, a data folder, ports. */
 import { reasonOf } from '../../base/errors.js';
+import { freeBytesIn } from '../../disk/free-space.js';
 import { constants, type StatsFs } from 'node:fs';
 import { access, stat, statfs } from 'node:fs/promises';
 import { createRequire } from 'node:module';
@@ -105,15 +106,14 @@ export async function checkDataFolder(
     const existing = await nearestExisting(path);
     if (!(await stat(existing)).isDirectory()) throw new Error(`${existing} is a file`);
     await access(existing, constants.R_OK | constants.W_OK | constants.X_OK);
-    // Free blocks count in fragments, whose size only newer releases of Node report.
-    const { type, bavail, bsize, frsize = bsize } = await look(existing);
-    const remote = REMOTE[type >>> 0];
+    const fileSystem = await look(existing);
+    const remote = REMOTE[fileSystem.type >>> 0];
     if (remote !== undefined) {
       const message = `${path} is on ${remote}: the log needs a disk of this machine, or a volume that only it has mounted`;
       return problem(check, message, 'choose another with --data-dir');
     }
-    const room = `${path}, ${presentBytes(bavail * frsize)} free`;
-    if (bavail * frsize >= LITTLE_ROOM_BYTES) return ok(check, room);
+    const room = `${path}, ${presentBytes(freeBytesIn(fileSystem))} free`;
+    if (freeBytesIn(fileSystem) >= LITTLE_ROOM_BYTES) return ok(check, room);
     return warning(check, `little room: ${room}`, `df -h ${existing}, and make room or choose another with --data-dir`);
   } catch (error) {
     const reason = reasonOf(error);

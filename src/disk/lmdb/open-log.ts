@@ -36,6 +36,8 @@ export interface OpenLogOptions {
   readonly maxTailBytes: number;
   /** Length of the journal that a new log gets; LIMITS.journalBytes in a node. */
   readonly journalBytes: number;
+  /** Is called with its approximate size before each write that waits for the disk, and with 0 after it. */
+  readonly onWriting?: (bytes: number) => void;
 }
 
 export interface OpenLog {
@@ -82,7 +84,7 @@ async function openClaimed(options: OpenLogOptions, release: () => void): Promis
     const round = opened.nextRound();
     const found = database.transactionSync(() => takeUp(database, opened, options, round));
     opened.begin(round);
-    const log = new LmdbRaftLog(folder, path, database, opened, found);
+    const log = new LmdbRaftLog(folder, path, database, opened, found, options.onWriting);
     return { log, close: () => closeLog(log, database, opened, folder, release) };
   } catch (error) {
     journal?.close();

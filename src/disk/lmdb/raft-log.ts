@@ -61,6 +61,7 @@ export class LmdbRaftLog implements RaftLog {
   private readonly database: LogDatabase;
   private readonly journal: Journal;
   private readonly tail: EntryTail;
+  private readonly onWriting: ((bytes: number) => void) | undefined;
   /** As it is on disk, database and journal together, but for a commit index that moved alone. */
   private extent: LogExtent;
   private stored: LogIdentity | undefined;
@@ -80,7 +81,15 @@ export class LmdbRaftLog implements RaftLog {
    * @param path the database file
    * @param journal in an empty round
    */
-  constructor(folder: string, path: string, database: LogDatabase, journal: Journal, found: StoredLog) {
+  constructor(
+    folder: string,
+    path: string,
+    database: LogDatabase,
+    journal: Journal,
+    found: StoredLog,
+    onWriting?: (bytes: number) => void,
+  ) {
+    this.onWriting = onWriting;
     this.location = folder;
     this.path = path;
     this.database = database;
@@ -224,11 +233,14 @@ export class LmdbRaftLog implements RaftLog {
     records.push({ key: KEYS.hardState, value: encodeHardState(after.hardState) });
     if (!this.journal.fitsRound(records)) return false;
     if (!this.journal.hasRoom(records)) this.emptyJournal();
+    this.onWriting?.(bytesOf(values));
     try {
       this.journal.append(first, records);
     } catch (error) {
       this.broken = diskError(this.location, 'appending', error);
       throw this.broken;
+    } finally {
+      this.onWriting?.(0);
     }
     this.hasJournaled = true;
     this.journaled.replaceFrom(first, values);
@@ -248,6 +260,7 @@ export class LmdbRaftLog implements RaftLog {
     const removable = Math.max(REMOVED_PER_WRITE, 2 * (this.journaled.count + added));
     const firstStored = batch?.startsAnew === true ? after.base.index + 1 : this.firstStored;
     const garbageEnd = Math.min(after.base.index + 1, firstStored + removable);
+    this.onWriting?.(bytesOf(batch?.values ?? []));
     try {
       this.database.transactionSync(() => {
         this.putEntries(after, batch);
@@ -261,6 +274,8 @@ export class LmdbRaftLog implements RaftLog {
     } catch (error) {
       this.broken = writeError(this.location, this.path, doing, error);
       throw this.broken;
+    } finally {
+      this.onWriting?.(0);
     }
     this.journal.begin(round);
     this.journaled.clear();
@@ -289,6 +304,11 @@ export class LmdbRaftLog implements RaftLog {
   private put(key: Buffer, value: Buffer): void {
     this.database.putSync(key, value);
   }
+}
+
+/** Counts one more byte for the hard state, so that no write has size 0. */
+function bytesOf(values: readonly Buffer[]): number {
+  return values.reduce((sum, { length }) => sum + length, 1);
 }
 
 function movesCommitOnly(before: LogExtent, after: LogExtent, batch: LogBatch): boolean {

@@ -76,7 +76,8 @@ export function diskTroubles({ nodes }: ClusterReport): readonly string[] {
   });
 }
 
-export const UNDONE = 'more than m nodes ended at once: what was written in the last second before that may be undone';
+export const UNDONE =
+  'more than m nodes were killed at once, or restored from snapshots of different moments: the last writes before that may be undone';
 export const TAKE_NOTE = 'take note of it: dcache cluster recover --acknowledge-loss';
 
 /** Of groups that have gone back to their disks, until somebody has taken note; undefined: none has. */

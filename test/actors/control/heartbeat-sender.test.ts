@@ -41,6 +41,7 @@ beforeEach(() => {
     latestMs: 1.125 * heartbeatMs,
     scheduler,
     logger: NULL_LOGGER,
+    isLogOverdue: () => false,
     mainPulse: () => (mainHangs ? pulse : ++pulse),
     leader: () => leader,
     send: (to, heartbeat) => sent.push({ to, heartbeat, atMs: scheduler.nowMs() }),

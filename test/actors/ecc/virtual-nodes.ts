@@ -37,6 +37,8 @@ export class VirtualNode {
   readonly failures: unknown[] = [];
   readonly files = new MemorySnapshotFiles();
   readonly written: unknown[] = [];
+  /** The reasons for which the node has asked to set its files aside. */
+  readonly setAside: string[] = [];
   lease: PublishedGrant = { leaseEndMs: Infinity, leaseMapIndex: 0, exceptGroups: [] };
   /** How often the lease was looked at: once a tick, and for answers. */
   looks = 0;
@@ -59,7 +61,10 @@ export class VirtualNode {
     this.self = life(number, incarnation);
     this.values = values;
     this.disk = new MemoryDisk(values, (task) => nodes.scheduler.after(nodes.flushMs, task));
-    const inheritance = new Inheritance(this.self, (group) => values.images.delete(group));
+    const inheritance = new Inheritance(this.self, {
+      onSpent: (group) => values.images.delete(group),
+      onIrreplaceable: (reason) => this.setAside.push(reason),
+    });
     const codecOf = (k: number, m: number): ErasureCodec => new ErasureCodec(erasureCode(k, m), loopKernel);
     const { images, journal } = values.read({ pool: inheritance.pool, layout: STANDARD_LAYOUT, codecOf });
     for (const image of images) inheritance.add(image);
@@ -115,7 +120,7 @@ export class VirtualNodes {
   persist: Persist = 'stop';
   /** That a disk takes for each thing. */
   flushMs = 5;
-  readonly diskRules = { ...DISK_RULES };
+  readonly diskRules = { ...DISK_RULES, preallocatedBytes: 0 };
   clusterVersion = 1;
   readonly nodes: VirtualNode[];
   /** How many messages of each type were sent. */

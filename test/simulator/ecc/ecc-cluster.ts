@@ -1,5 +1,11 @@
 /** What the checkers of ecc mode share: the lives that run, the map as it is committed, and whom to tell what is broken. */
-import { sameMember, type ClusterMap, type Group, type GroupMember } from '../../../src/cluster/cluster-map.js';
+import {
+  departedMembers,
+  sameMember,
+  type ClusterMap,
+  type Group,
+  type GroupMember,
+} from '../../../src/cluster/cluster-map.js';
 import type { EccLife } from './ecc-life.js';
 
 export interface EccCluster {
@@ -22,4 +28,11 @@ export function lifeOf({ lives }: EccCluster, member: GroupMember): EccLife | un
 /** Members in sync that run, or have left all on their disks. */
 export function survivorsOf(cluster: EccCluster, group: Group): readonly GroupMember[] {
   return group.inSync.filter((member) => lifeOf(cluster, member) !== undefined || cluster.isOnDisk(group, member));
+}
+
+/** Members that have handed over, and that still run or have left everything on their disks (I35). */
+export function departedSurvivorsOf(cluster: EccCluster, group: Group): readonly GroupMember[] {
+  return departedMembers(group).filter(
+    (member) => lifeOf(cluster, member) !== undefined || cluster.isOnDisk(group, member),
+  );
 }

@@ -252,8 +252,8 @@ function allStopped(mode: EccMode): Mishap {
     if (!oracle.lacksNobody) return soon(STOP_AGAIN_MS, () => strike(context));
     world.faults.add(ALL_STOPPED);
     const living = world.nodes.filter(({ life }) => life !== undefined);
-    const how = prng.pick(['stop', 'leave'] as const);
-    const [stopWithinMs, startWithinMs] = [prng.pick([0, 50, 800]), prng.pick([0, 300, 1_500])];
+    const how = prng.pick(['stop', 'leave', 'leave'] as const);
+    const [stopWithinMs, startWithinMs] = [prng.pick([0, 50, 800, 800]), prng.pick([0, 300, 1_500])];
     const start = (node: SimNode): void => {
       node.start();
       if (prng.chance(1, 3)) soon(STOPPED_AGAIN_WITHIN_MS, () => node.stop(() => start(node)));
@@ -261,8 +261,14 @@ function allStopped(mode: EccMode): Mishap {
     let left = living.length;
     const onStopped = (node: SimNode): void => {
       if (mode.isHealed) node.start();
-      else if (--left === 0) for (const each of living) soon(startWithinMs, () => start(each));
+      else if (--left === 0) {
+        world.areClientsIdle = false;
+        mode.powerCuts.onAllStopped(context, startWithinMs);
+        for (const each of living) soon(startWithinMs, () => start(each));
+      }
     };
+    // Without writes, the images of the nodes that hand over first stay valid (I35).
+    world.areClientsIdle = how === 'leave' && prng.chance(2, 3);
     for (const node of living) {
       oracle.doom(node);
       soon(stopWithinMs, () => node[how](() => onStopped(node)));

@@ -64,6 +64,7 @@ const COUNTED_COMMANDS = [
   'begin-move',
   'resume',
   'undo',
+  'forget-former',
 ] as const;
 
 const { kernel } = chooseKernel();
@@ -169,6 +170,14 @@ export class EccMode implements SimMode, EccCluster {
         this.absences.onMapChange(change);
         this.losses.onMapChange(change);
         this.powerCuts.onMapChange(change);
+        if (
+          change.after.groups.some(
+            ({ id, inSync }) =>
+              command.type === 'resume' && inSync.length > (change.before.groups[id]?.inSync.length ?? 0),
+          )
+        ) {
+          world.reach.count('departed members put back in sync');
+        }
         this.oracle.look();
       },
     });
@@ -230,7 +239,7 @@ export class EccMode implements SimMode, EccCluster {
   newPlane(parts: PlaneParts): PlaneSetup {
     const { world, ecc, net, codec, logs, shards, folders } = this;
     const onRebuild = (): void => void this.rebuilds++;
-    const known = { newestMap: () => this.map, persistAt: (lateMs: number) => this.powerCuts.persistAt(lateMs) };
+    const known = { newestMap: () => this.map, persistAt: this.powerCuts.persistAt.bind(this.powerCuts) };
     const plane = new EccSimPlane({ world, ecc, net, codec, logs, shards, folders, onRebuild, ...known }, parts);
     this.planes.set(parts.host, plane);
     this.onLives();
@@ -279,7 +288,7 @@ export class EccMode implements SimMode, EccCluster {
     this.logs.onEnded(plane.life);
     // Checkers know a flipped bit by the memory that it is in.
     if (!this.oracle.isDamaged(host)) plane.save(this.oracle.needs(host));
-    this.powerCuts.onEnded(plane.life);
+    this.powerCuts.onEnded(plane);
     this.flips.onEnded(host);
     this.segmentFlips.onEnded(host);
     this.planes.delete(host);

@@ -86,7 +86,7 @@ export interface EccPlaneParts {
   readonly folders: ValueFolders;
   readonly newestMap: () => ClusterMap;
   /** As a node knows it, who hears of a change so much later. */
-  readonly persistAt: (lateMs: number) => Persist;
+  readonly persistAt: (lateMs: number, startedAtMs: number) => Persist;
   /** A segment is rebuilt because somebody needs it. */
   readonly onRebuild: () => void;
 }
@@ -97,6 +97,8 @@ export class EccSimPlane implements SimPlane {
   readonly setup: PlaneSetup;
   readonly disk: MemoryDisk;
   readonly checkpoints: Checkpoints;
+  /** The groups of which this life has read a shutdown image. */
+  readonly shutdownImages: readonly number[];
   /** The process ends: it writes its values if it was stopped. */
   readonly save: (isNeeded: boolean) => void;
   private readonly persistNow: () => Persist;
@@ -114,7 +116,9 @@ export class EccSimPlane implements SimPlane {
     const { inheritance, journal, disk: values } = folders.open(disk, self, thread);
     const lateMs = ecc.journals === undefined ? 0 : prng.between(0, 100);
     this.disk = values;
-    this.persistNow = () => shared.persistAt(lateMs);
+    const startedAtMs = world.time.nowMs;
+    this.persistNow = () => shared.persistAt(lateMs, startedAtMs);
+    this.shutdownImages = inheritance.lives.filter(({ isJournaled }) => !isJournaled).map(({ group }) => group);
     this.life = new EccLife({ host, self, thread, inheritance, newestMap, readGrant: leaseReader(memory) });
     this.save = (isNeeded) => {
       if (this.isStopped) return folders.write(disk, values, this.checkpoints, this.side.bequeath(), isNeeded);
@@ -124,7 +128,7 @@ export class EccSimPlane implements SimPlane {
     };
     this.side = new ShardStore({
       inheritance,
-      disk: { disk: values, rules: diskRulesOf(ecc.journals), persist: this.persistNow },
+      disk: { disk: values, rules: diskRulesOf(ecc), persist: this.persistNow },
       self,
       scheduler: thread,
       wallMs: () => clock.nowMs(),
@@ -156,6 +160,10 @@ export class EccSimPlane implements SimPlane {
           group,
         );
         this.life.replicas.set(group.id, replica);
+        for (const image of spec.inherited?.partitions ?? []) {
+          const state = replica.state(image.position);
+          if (state !== undefined) logs.onInherited(state, image);
+        }
         this.life.memory = spec.memory;
         return replica;
       },

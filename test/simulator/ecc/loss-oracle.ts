@@ -6,7 +6,7 @@
 import type { Group } from '../../../src/cluster/cluster-map.js';
 import type { SimNode } from '../node.js';
 import type { World } from '../world.js';
-import { lifeOf, survivorsOf, type EccCluster } from './ecc-cluster.js';
+import { departedSurvivorsOf, lifeOf, survivorsOf, type EccCluster } from './ecc-cluster.js';
 import { mapCommandOf } from './invariants/map-checker.js';
 
 /** What a disturbance does to heartbeats and links may have an effect for so long after it. */
@@ -55,10 +55,12 @@ export class LossOracle {
   /** Whether some group would be lost if the host, which ends now, left nothing. */
   needs(host: string): boolean {
     return this.cluster.map.groups.some((group) => {
-      const others = survivorsOf(this.cluster, group).filter(
+      const departed = departedSurvivorsOf(this.cluster, group);
+      const others = [...survivorsOf(this.cluster, group), ...departed].filter(
         ({ nodeId }) => nodeId !== host && !this.isDamaged(nodeId),
       );
-      return this.isMember(group, host) && group.inSync.length - others.length > this.spare(group);
+      const counts = this.isMember(group, host) || departed.some(({ nodeId }) => nodeId === host);
+      return counts && group.inSync.length - others.length > this.spare(group);
     });
   }
 
@@ -108,7 +110,7 @@ export class LossOracle {
   look(): void {
     if (this.isPlanned) return;
     for (const group of this.cluster.map.groups) {
-      const living = survivorsOf(this.cluster, group).length;
+      const living = survivorsOf(this.cluster, group).length + departedSurvivorsOf(this.cluster, group).length;
       if (living < this.cluster.map.k) this.tooMuch ??= `${living} members of group ${group.id} are left`;
     }
   }

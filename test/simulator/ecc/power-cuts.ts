@@ -6,6 +6,8 @@
  *   and no file of a journal goes that an image needs.
  * - I32: only what too few members are left of is undone, never what was called durable, and no version is given twice. To the history, what was
  *   answered from the first entry on that is undone has an unknown outcome.
+ * - I36: a node that is started with a journal after a stop never has a moment at which its disk lacks the group.
+ * - I38: a node whose flush hangs asks to leave.
  */
 import type { Checkpoints } from '../../../src/actors/ecc/disk/checkpoints.js';
 import type { DiskRules } from '../../../src/actors/ecc/disk/value-disk.js';
@@ -16,14 +18,15 @@ import {
   neededMembers,
   sameMember,
 } from '../../../src/cluster/cluster-map.js';
+import { overdueFlushMs } from '../../../src/cluster/ecc-timings.js';
 import type { Persist } from '../../../src/cluster/members.js';
 import { partitionOfSlot, slotOf } from '../../../src/cluster/slots.js';
 import type { KvInput, KvResult } from '../../checker/kv-model.js';
 import { type HistoryEvent } from '../../checker/recorder.js';
-import { DISK_FULL, POWER_CUT } from '../fault-counts.js';
+import { DISK_FULL, DISK_HUNG, POWER_CUT } from '../fault-counts.js';
 import type { Mishap, MishapContext } from '../mishap-kinds.js';
 import type { SimNode } from '../node.js';
-import type { JournalParameters } from '../scenario/ecc-parameters.js';
+import type { EccParameters } from '../scenario/ecc-parameters.js';
 import type { World } from '../world.js';
 import { type EccCluster, lifeOf } from './ecc-cluster.js';
 import type { EccLife } from './ecc-life.js';
@@ -34,14 +37,18 @@ import type { LossOracle } from './loss-oracle.js';
 import type { ValueFolders } from './value-folders.js';
 
 const TRY_AGAIN_MS = 23;
+/** An idle node checks its flush this much later. */
+const IDLE_CHECK_MS = 500;
 /** About as long as it takes until lives go on. */
 const CUT_AGAIN_WITHIN_MS = 1_500;
 
-export function diskRulesOf(journals: JournalParameters | undefined): DiskRules {
+export function diskRulesOf({ journals, timings }: EccParameters): DiskRules {
   const { secondMs = 1_000, fileBytes = 20_000 } = journals ?? {};
   return {
     ...{ secondMs, fileBytes, frameBytes: 30_000, mostUnflushedBytes: 60_000 },
     ...{ leastJournalBytes: 2 * fileBytes, retryMs: 200 },
+    preallocatedBytes: 0,
+    overdueMs: overdueFlushMs(timings),
   };
 }
 
@@ -63,14 +70,17 @@ export class PowerCuts {
   /** By partition: the largest version that a primary could have given, and how often it was undone by then. */
   private readonly versions = new Map<string, { readonly version: number; readonly undone: number }>();
   private readonly undone: { readonly name: string; readonly fromMs: number; readonly untilMs: number }[] = [];
+  /** From when nodes are started with journals, in runs in which those begin after a stop. */
+  private switchedOnAtMs = Infinity;
 
   constructor(parts: PowerCutsParts) {
     this.parts = parts;
   }
 
   /** As a node knows it, who hears of a change so much later. */
-  persistAt(lateMs: number): Persist {
+  persistAt(lateMs: number, startedAtMs: number): Persist {
     const { parameters, time } = this.parts.world;
+    if (parameters.ecc?.journals?.beginAfterStop === true && startedAtMs < this.switchedOnAtMs) return 'stop';
     return (
       parameters.ecc?.journals?.settings.findLast(({ atMs }) => atMs <= Math.max(0, time.nowMs - lateMs))?.persist ??
       'stop'
@@ -82,14 +92,26 @@ export class PowerCuts {
       this.cutSoon(context, 0, 2);
       return true;
     };
-    const fill = (context: MishapContext, victim: SimNode): boolean => {
-      this.fillSoon(context, victim);
-      return true;
-    };
-    return [
-      { fault: POWER_CUT, counted: 'when it happens', strike: cut },
-      { fault: DISK_FULL, counted: 'when it happens', strike: fill },
-    ];
+    const diskFault = (fault: typeof DISK_FULL | typeof DISK_HUNG): Mishap => ({
+      fault,
+      counted: 'when it happens',
+      strike: (context, victim) => {
+        this.failDiskSoon(context, victim, fault);
+        return true;
+      },
+    });
+    return [{ fault: POWER_CUT, counted: 'when it happens', strike: cut }, diskFault(DISK_FULL), diskFault(DISK_HUNG)];
+  }
+
+  /** All nodes have been stopped. If they come back with journals, the power is cut at some step of that transition. */
+  onAllStopped(context: MishapContext, startWithinMs: number): void {
+    const { world, prng } = context;
+    if (world.parameters.ecc?.journals?.beginAfterStop !== true) return;
+    this.switchedOnAtMs = world.time.nowMs;
+    world.time.after(startWithinMs + prng.between(1, CUT_AGAIN_WITHIN_MS), () => {
+      const isSwitched = world.nodes.every(({ host }) => this.parts.plane(host)?.persist !== 'stop');
+      if (isSwitched && world.time.nowMs < world.parameters.safetyMs && !this.hasDiskFaults) this.cut(context);
+    });
   }
 
   /** Whether the group can go back to the member's journal. */
@@ -119,8 +141,10 @@ export class PowerCuts {
   }
 
   /** When what it has left has been looked at. */
-  onEnded(life: EccLife): void {
+  onEnded(plane: EccSimPlane): void {
     const { cluster, folders, logs } = this.parts;
+    const { life } = plane;
+    this.checkAdoption(plane);
     for (const group of cluster.map.groups) {
       const isMember = group.inSync.some((member) => sameMember(member, life.self));
       if (!isMember || !folders.has(group, life.self) || life.replicas.get(group.id)?.epoch !== group.epoch) continue;
@@ -141,8 +165,8 @@ export class PowerCuts {
     if (command.type === 'undo') this.onUndo(earlier, group, after.k);
     const { settings = [] } = world.parameters.ecc?.journals ?? {};
     if (command.type !== 'promote' || settings.length !== 1 || settings[0]?.persist !== 'always') return;
-    const checkpoints = lifeOf(cluster, command.member) && this.parts.plane(command.member.nodeId)?.checkpoints;
-    if (checkpoints === undefined || checkpoints.of(group.id).firstFile !== undefined) return;
+    const plane = lifeOf(cluster, command.member) && this.parts.plane(command.member.nodeId);
+    if (plane?.persist !== 'always' || plane.checkpoints.of(group.id).firstFile !== undefined) return;
     cluster.fail('I31: a learner is on its disk before it is in sync', `${command.member.nodeId} in group ${group.id}`);
   }
 
@@ -161,6 +185,23 @@ export class PowerCuts {
       const isOpen = event.type === 'done' && event.timeMs >= (openFromMs.get(event.id) ?? Infinity);
       return isOpen ? { type: 'unknown', id: event.id, timeMs: event.timeMs } : event;
     });
+  }
+
+  private checkAdoption({ life, persist, shutdownImages }: EccSimPlane): void {
+    const { cluster, folders, world } = this.parts;
+    const isJournaled = world.parameters.ecc?.journals?.beginAfterStop === true && persist !== 'stop';
+    if (!isJournaled || this.hasDiskFaults) return;
+    for (const group of cluster.map.groups) {
+      const isMember = group.inSync.some((member) => sameMember(member, life.self));
+      if (!isMember || !shutdownImages.includes(group.id) || group.lossGeneration > 0) continue;
+      if (folders.imageOf(group, life.self) !== undefined) world.reach.count('shutdown images adopted by a journal');
+      else cluster.fail('I36: the disk covers a group from the start', `${life.host} in group ${group.id}`);
+    }
+  }
+
+  private get hasDiskFaults(): boolean {
+    const { faults } = this.parts.world;
+    return faults.of(DISK_FULL) + faults.of(DISK_HUNG) > 0;
   }
 
   private onUndo(before: Group, after: Group, k: number): void {
@@ -205,7 +246,8 @@ export class PowerCuts {
       if (plane === undefined)
         return this.counts(group, member) || folders.imageOf(group, member)?.journal?.partial.length === 0;
       const { checkpoints } = plane;
-      const isSteady = plane.persist === persist && !plane.disk.isFull && !oracle.isDoomed(member.nodeId);
+      const isSteady =
+        plane.persist === persist && !plane.disk.isFull && !plane.disk.isHung && !oracle.isDoomed(member.nodeId);
       return isSteady && checkpoints.unsavedGroups === 0 && checkpoints.of(group.id).firstFile !== undefined;
     };
     const { groups } = cluster.map;
@@ -237,21 +279,38 @@ export class PowerCuts {
   }
 
   /** As soon as its groups can do without it: under `always` it leaves them meanwhile. */
-  private fillSoon(context: MishapContext, victim: SimNode): void {
+  private failDiskSoon(context: MishapContext, victim: SimNode, fault: typeof DISK_FULL | typeof DISK_HUNG): void {
     const { oracle, world } = this.parts;
     if (world.time.nowMs >= world.parameters.safetyMs) return;
-    const disk = victim.life && this.parts.plane(victim.host)?.disk;
-    if (disk === undefined || !oracle.lacksNobody || !oracle.mayDisturb([victim])) {
-      world.time.after(TRY_AGAIN_MS, () => this.fillSoon(context, victim));
+    const plane = victim.life && this.parts.plane(victim.host);
+    if (plane === undefined || !oracle.lacksNobody || !oracle.mayDisturb([victim])) {
+      world.time.after(TRY_AGAIN_MS, () => this.failDiskSoon(context, victim, fault));
       return;
     }
-    world.faults.add(DISK_FULL);
+    world.faults.add(fault);
     const over = oracle.disturb([victim]);
-    disk.isFull = true;
-    world.time.after(context.prng.between(1, 1_500), () => {
-      disk.isFull = false;
+    const { disk } = plane;
+    disk[fault === DISK_FULL ? 'isFull' : 'isHung'] = true;
+    const { disk: logDisk } = victim;
+    logDisk.isHung = fault === DISK_HUNG && context.prng.chance(1, 2);
+    if (fault === DISK_HUNG) this.expectToLeave(plane, 0);
+    world.time.after(context.prng.between(1, fault === DISK_FULL ? 1_500 : 4_000), () => {
+      disk.isFull = disk.isHung = logDisk.isHung = false;
       over();
     });
+  }
+
+  /** Runs in the node's own thread, so that the time of a pause does not count. @param waitedMs by acknowledgements for a flush */
+  private expectToLeave(plane: EccSimPlane, waitedMs: number): void {
+    const { cluster, world } = this.parts;
+    const { life, disk, checkpoints } = plane;
+    const { ecc } = world.parameters;
+    if (ecc === undefined || !disk.isHung || checkpoints.mustLeave || checkpoints['state'] === 'stopped') return;
+    if (waitedMs > ecc.timings.linkTimeoutMs + IDLE_CHECK_MS) {
+      cluster.fail('I38: a node whose flush hangs asks to leave', `${life.host} after ${waitedMs} ms`);
+    }
+    const isAwaited = plane.persist === 'always' && checkpoints['journal']?.outstanding !== undefined;
+    life.thread.after(TRY_AGAIN_MS, () => this.expectToLeave(plane, isAwaited ? waitedMs + TRY_AGAIN_MS : 0));
   }
 }
 

@@ -5,7 +5,7 @@
 import type { Checkpoints } from '../../../src/actors/ecc/disk/checkpoints.js';
 import { Inheritance } from '../../../src/actors/ecc/inheritance.js';
 import type { Prng } from '../../../src/base/prng.js';
-import type { Group, GroupMember } from '../../../src/cluster/cluster-map.js';
+import { formerMember, type Group, type GroupMember } from '../../../src/cluster/cluster-map.js';
 import type { ErasureCodec } from '../../../src/erasure/erasure-codec.js';
 import type { GroupImage } from '../../../src/replication/group-image.js';
 import type { ReadImage } from '../../../src/replication/image-codec.js';
@@ -49,16 +49,20 @@ export class ValueFolders {
   }
 
   /** What a member that has ended has left of the group on the disk of its node, whole or not. */
-  imageOf({ id }: Group, { nodeId, incarnation }: GroupMember): ReadImage | undefined {
+  imageOf(group: Group, { nodeId, incarnation }: GroupMember): ReadImage | undefined {
     const disk = this.world.nodes.find(({ host }) => host === nodeId)?.disk;
-    const image = disk && this.of(disk).left.get(id);
-    return image?.lives.includes(incarnation) === true ? image : undefined;
+    const image = disk && this.of(disk).left.get(group.id);
+    const names = [incarnation, formerMember(group, nodeId)?.incarnation];
+    return image?.lives.some((life) => names.includes(life)) === true ? image : undefined;
   }
 
   /** Whether that is all that it has acknowledged. */
   has(group: Group, member: GroupMember): boolean {
     const image = this.imageOf(group, member);
-    return image !== undefined && image.journal?.partial.includes(member.incarnation) !== true;
+    const hasListedPredecessor = (formerMember(group, member.nodeId) ?? member).incarnation !== member.incarnation;
+    return (
+      image !== undefined && (hasListedPredecessor || image.journal?.partial.includes(member.incarnation) !== true)
+    );
   }
 
   /** A real node refuses to start with a cap below its values. */
@@ -73,8 +77,11 @@ export class ValueFolders {
     const prng = this.prng.fork();
     const maxMs = this.ecc.journals?.maxFlushMs ?? 0;
     const disk = new MemoryDisk(files, (task) => thread.after((maxMs * prng.between(1, 100)) / 100, task));
-    const inheritance = new Inheritance(self, (group) => {
-      if (this.prng.chance(1, 2)) files.images.delete(group);
+    const inheritance = new Inheritance(self, {
+      onSpent: (group) => {
+        if (this.prng.chance(1, 2)) files.images.delete(group);
+      },
+      onIrreplaceable: () => undefined,
     });
     const { images, journal } = files.read(this.partsWith(inheritance.pool));
     for (const image of images) inheritance.add(image);
@@ -85,7 +92,7 @@ export class ValueFolders {
   write(machine: SimDisk, disk: MemoryDisk, from: Checkpoints, all: readonly GroupImage[], isNeeded: boolean): void {
     const { prng, world } = this;
     const folder = this.of(machine);
-    disk.isFull = false;
+    disk.isFull = disk.isHung = false;
     const { others: images, closed } = from.finish(all);
     disk.hurry();
     closed.catch((error: unknown) => world.onDefect('a disk', error));
@@ -105,7 +112,7 @@ export class ValueFolders {
   /** Of one that was not. */
   cutPower(machine: SimDisk, disk: MemoryDisk): void {
     if (disk.cutPower(this.prng)) this.world.faults.add('write of a journal torn');
-    if (this.ecc.journals !== undefined) this.look(this.of(machine));
+    this.look(this.of(machine));
   }
 
   wipe(machine: SimDisk): void {

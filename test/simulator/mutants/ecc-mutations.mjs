@@ -481,16 +481,16 @@ export const ECC_MUTATIONS = [
   {
     name: 'heir-without-an-image',
     breaks: 'I29: a life goes on only from its own image',
-    file: 'src/cluster/observations.ts',
-    find: 'return savedLifeOf(observed, group, member)?.isPartial === false;',
-    put: 'return group.id >= 0 && isSucceededBy(observed, member);',
+    file: 'src/cluster/saved-copies.ts',
+    find: 'return copy?.isPartial === false && !isStale(copy, copiesOf(observed, group));',
+    put: 'return isSucceededBy(observed, member);',
   },
   {
     name: 'image-given-up-by-an-old-map',
     breaks: 'I29: an image waits until the map has decided on it',
     file: 'src/replication/group-image.ts',
-    find: 'mapIndex < image.mapIndex || (named',
-    put: 'mapIndex < image.mapIndex && (named',
+    find: 'mapIndex < image.mapIndex || image.lives',
+    put: 'mapIndex < image.mapIndex && image.lives',
   },
   {
     name: 'memory-sums-kept-through-a-change',

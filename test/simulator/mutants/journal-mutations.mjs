@@ -1,4 +1,4 @@
-/** Bugs in what nodes of ecc mode keep on their disks while they run (docs/replication.md, I31 and I32). */
+/** Bugs in what nodes of ecc mode keep on their disks while they run (docs/replication.md, I31, I32, I35, I36 and I38). */
 
 /** @type {readonly import('./mutations.mjs').Mutation[]} */
 export const JOURNAL_MUTATIONS = [
@@ -64,5 +64,33 @@ export const JOURNAL_MUTATIONS = [
     file: 'src/replication/primary.ts',
     find: 'return index + (this.configuration.undone ?? 0) * UNDONE_VERSIONS;',
     put: 'return index;',
+  },
+  {
+    name: 'committed-despite-former-members',
+    breaks: 'I35: nothing new is committed while former members are listed',
+    file: 'src/replication/primary.ts',
+    find: 'if (this.configuration.hasFormerMembers === true) index = Math.min(index, this.knownCommitted());',
+    put: '',
+  },
+  {
+    name: 'shutdown-image-not-adopted',
+    breaks: 'I36: a journal starts from the shutdown image',
+    file: 'src/actors/ecc/inheritance.ts',
+    find: '!(isResumed && tryAdopt(image))',
+    put: 'true',
+  },
+  {
+    name: 'hung-flush-unnoticed',
+    breaks: 'I38: an overdue flush is a failed disk',
+    file: 'src/actors/ecc/disk/checkpoints.ts',
+    find: 'if (journal !== undefined) this.watchFlushes(journal);',
+    put: '',
+  },
+  {
+    name: 'answered-before-the-log-thread',
+    breaks: 'I38: Raft answers only when the thread of its log has made the write durable',
+    file: 'src/raft/write-behind-log.ts',
+    find: 'return this.pending.at(-1)?.push(task) !== undefined;',
+    put: 'return false;',
   },
 ];

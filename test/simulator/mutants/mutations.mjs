@@ -179,7 +179,7 @@ export const MUTATIONS = [
     file: 'src/actors/raft-state-machine.ts',
     find: `    for (const entry of work.entries) {
       if (entry.type === 'normal') this.listener.onEntry(entry);
-      else if (!this.applyMembership(entry)) return false;
+      else this.applyMembership(entry);
     }`,
     put: `    for (const entry of work.entries) if (entry.type !== 'normal') this.applyMembership(entry);
     for (const entry of work.entries) if (entry.type === 'normal') this.listener.onEntry(entry);`,
@@ -188,7 +188,7 @@ export const MUTATIONS = [
     name: 'membership-before-its-commit-is-durable',
     breaks: 'whoever has applied a membership change knows it after a restart',
     file: 'src/actors/raft-state-machine.ts',
-    find: 'if (!this.write(() => this.log.commitDurably(entry.index))) return false;',
+    find: 'if (!this.write(() => this.log.commitDurably(change.index))) return false;',
     put: '',
   },
   {

@@ -10,6 +10,7 @@ import { NO_CAP, type EvictionPolicy, type MemoryRules } from '../../../src/stor
 import {
   ALL_STOPPED,
   DISK_FULL,
+  DISK_HUNG,
   type FaultKind,
   POWER_CUT,
   isOfTrouble,
@@ -40,6 +41,8 @@ export interface DataLinkParameters {
 export interface JournalParameters {
   /** Ascending, from 0; the last is `always` or `everysec`. */
   readonly settings: readonly { readonly atMs: number; readonly persist: Persist }[];
+  /** Nodes run with `stop` until all of them are stopped, and are then started with the only setting above. */
+  readonly beginAfterStop: boolean;
   readonly secondMs: number;
   readonly maxFlushMs: number;
   readonly fileBytes: number;
@@ -89,7 +92,8 @@ export function drawEccParameters(draw: Draw): Parameters {
   const loss = draw.percent('more lost than is promised', 15)
     ? draw.one<'person' | 'policy'>('who declares a loss', 'person', 'person', 'policy')
     : undefined;
-  const journals = loss === undefined && draw.percent('journals', 45) ? drawJournals(draw, calmMs) : undefined;
+  const journals =
+    loss === undefined && draw.percent('journals', 45) ? drawJournals(draw, calmMs, stopsAll) : undefined;
   const afterMs = stopsAll || journals !== undefined ? AFTER_STOP_MS : 0;
   const safetyMs = calmMs + draw.one('safety phase', 1_500, 3_000, 5_000) + afterMs;
   const eviction = drawEviction(draw, code);
@@ -209,12 +213,16 @@ const IN_THE_HISTORY: Partial<WorkloadParameters> = {
   ...{ hashesPercent: 0, databasesPercent: 0, queueWorkers: 0 },
 };
 
-function drawJournals(draw: Draw, calmMs: number): JournalParameters {
+function drawJournals(draw: Draw, calmMs: number, stopsAll: boolean): JournalParameters {
   const prng = draw.stream('settings of persistence');
-  const before = Array.from({ length: prng.pick([0, 0, 1, 3]) }, () => prng.pick(PERSISTS.slice(1)));
+  const beginAfterStop = stopsAll && draw.percent('journals begin after the stop', 75);
+  const before = Array.from({ length: beginAfterStop ? 0 : prng.pick([0, 0, 1, 3]) }, () =>
+    prng.pick(PERSISTS.slice(1)),
+  );
   const all = [...before, draw.one<Persist>('persist', 'always', 'everysec')];
   return {
     settings: all.map((persist, i) => ({ atMs: i === 0 ? 0 : calmMs + 500 + 300 * i, persist })),
+    beginAfterStop,
     secondMs: draw.one('second of a journal', 20, 100, 300),
     maxFlushMs: draw.one('flush of a journal', 0.5, 3, 15),
     fileBytes: draw.one('file of a journal', 4_000, 40_000, 400_000),
@@ -223,10 +231,13 @@ function drawJournals(draw: Draw, calmMs: number): JournalParameters {
 
 function drawPowerCut(draw: Draw, nodes: number, calmMs: number, safetyMs: number): readonly Strike[] {
   const prng = draw.stream('power cut');
-  const faults: readonly FaultKind[] = prng.chance(1, 4) ? [POWER_CUT, DISK_FULL] : [POWER_CUT];
+  const faults: readonly FaultKind[] = [
+    POWER_CUT,
+    ...prng.pick<readonly FaultKind[]>([[DISK_FULL], [DISK_HUNG], [], []]),
+  ];
   return faults.map((fault) => {
-    // A disk fills early: after a power cut it takes long until its groups can do without it.
-    const atMs = fault === DISK_FULL ? prng.between(500, 1_000) : prng.between(calmMs + 800, safetyMs - 1_000);
+    // A disk fails early: after a power cut it takes long until its groups can do without it.
+    const atMs = fault !== POWER_CUT ? prng.between(500, 1_000) : prng.between(calmMs + 800, safetyMs - 1_000);
     return { atMs, fault, victim: prng.below(nodes), seed: prng.uint32() };
   });
 }

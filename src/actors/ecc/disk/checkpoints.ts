@@ -5,6 +5,7 @@
  *
  * An image is cut of what is committed, and takes the place of the one before when all members have flushed as far: no disk is ever ahead of the
  * log on another. With a disk that fails, `always` goes on trying, and the node leaves its groups; `everysec` gives its journal up for a while.
+ * With a disk that hangs, the node leaves its groups under both settings (I38).
  */
 import { DcacheError, reasonOf } from '../../../base/errors.js';
 import type { ClusterId } from '../../../base/ids.js';
@@ -12,13 +13,13 @@ import type { Logger } from '../../../base/log.js';
 import { type Group, type GroupMember, placeOf } from '../../../cluster/cluster-map.js';
 import type { Persist } from '../../../cluster/members.js';
 import type { GroupImage, ImageHead, LiveHoldings } from '../../../replication/group-image.js';
-import type { GroupJournal } from '../../../replication/group-journal.js';
-import { cutImage, type ImageCut, isLacking } from '../../../replication/image-codec.js';
+import { cutImage, isLacking } from '../../../replication/image-codec.js';
 import type { ReadJournal } from '../../../replication/journal-replay.js';
-import type { PartitionLog } from '../../../replication/partition-log.js';
 import type { Scheduler } from '../../runtime/scheduler.js';
 import type { Replica } from '../replica.js';
+import { FlushWatchdog } from '../../runtime/flush-watchdog.js';
 import { type Flushing, Journal } from './journal.js';
+import { KeptGroup, type NextImage } from './kept-group.js';
 import type { DiskRules, ValueDisk } from './value-disk.js';
 
 /** Between two looks while an image waits for something: for primaries that have stopped taking changes, or for other disks. */
@@ -26,6 +27,10 @@ const RESTING_MS = 1;
 const WAITING_MS = 50;
 /** Primaries that have not come to rest by then go on, and are left alone as long. */
 const LONGEST_REST_MS = 500;
+/** A flush that no acknowledgement waits for may take this many times as long before it is overdue. */
+const UNAWAITED_PATIENCE = 5;
+/** Writes wait for a handover until a flush has taken this many times its limit, and are refused from then on. */
+const REFUSING_PATIENCE = 4;
 
 /** What the shell gives. */
 export interface DiskParts {
@@ -56,24 +61,17 @@ export interface CheckpointsParts extends DiskParts {
   onNews(): void;
 }
 
-/** An image between its cut and its name. */
-interface NextImage {
-  readonly cut: ImageCut;
-  readonly file: number;
-  /** What the journal has to have flushed. */
-  readonly recorded: number;
-  readonly indexes: readonly { readonly log: PartitionLog; readonly index: number }[];
-  state: 'writing' | 'written' | 'naming';
-}
-
 export class Checkpoints {
   /** Why the disk does not have what it should; undefined while it works. */
   failure: string | undefined;
   private readonly parts: CheckpointsParts;
   private readonly groups = new Map<number, KeptGroup>();
+  private readonly watchdog = new FlushWatchdog();
   private journal: Journal | undefined;
   private state: 'new' | 'open' | 'ending' | 'stopped' = 'new';
   private isContinued = false;
+  /** The process stops while the files of its journal are being removed. */
+  private wasEnding = false;
   private nextFile = 1;
   private cuts = 0;
   private isWriting = false;
@@ -104,14 +102,30 @@ export class Checkpoints {
     return !this.isContinued || this.journal?.flushed !== 0;
   }
 
-  /** Writes cannot be acknowledged. */
-  get isStuck(): boolean {
-    return this.failure !== undefined && this.journal?.isWaitedFor === true && this.journal.hasFailed;
+  /** Whether the node has to leave its groups because of its disk. */
+  get mustLeave(): boolean {
+    return this.isStuck || this.watchdog.state !== 'healthy';
   }
 
-  /** What writes are told while it is. */
+  /** Whether a flush is under way, which `step` has to keep an eye on. */
+  get isAwaitingDisk(): boolean {
+    return this.journal?.outstanding !== undefined;
+  }
+
+  /** Whether a flush is overdue now. */
+  get isHung(): boolean {
+    return this.watchdog.state === 'overdue';
+  }
+
+  /** Whether writes cannot be acknowledged. */
+  get isStuck(): boolean {
+    return this.failure !== undefined && this.journal?.isWaitedFor === true && (this.journal.hasFailed || this.isHung);
+  }
+
+  /** The error for writes while the disk is stuck. */
   get refusal(): DcacheError | undefined {
-    if (!this.isStuck) return undefined;
+    const mayBeHandedOver = this.isHung && this.watchdog.waitedMs < REFUSING_PATIENCE * this.parts.rules.overdueMs;
+    if (!this.isStuck || mayBeHandedOver) return undefined;
     const what = `${this.parts.self.nodeId} cannot write to its disk (${this.failure ?? ''}); nothing is done`;
     return new DcacheError('DISK_FULL', `${what}: mend that, or do without it: dcache cluster persist stop`);
   }
@@ -121,10 +135,27 @@ export class Checkpoints {
     const persist = this.parts.persist();
     if (persist === 'off' || persist === 'stop') return 0;
     const isAsSet = this.journal?.promised === persist && this.state !== 'ending';
+    const { adopting } = this;
     const isUnsaved = ({ id, firstFile, begunAt }: KeptGroup): boolean =>
       this.parts.replica(id)?.isInSync === true &&
-      (!isAsSet || firstFile === undefined || begunAt > (this.journal?.flushed ?? 0));
+      (!isAsSet || firstFile === undefined || begunAt > (this.journal?.flushed ?? 0) || adopting.includes(id));
     return [...this.groups.values()].filter(isUnsaved).length;
+  }
+
+  /** The groups whose shutdown image the journal has not adopted durably yet (I36). */
+  get adopting(): readonly number[] {
+    const isAdopting = (group: KeptGroup): boolean =>
+      group.isAdopting((position) => this.parts.replica(group.id)?.state(position)?.log.durableIndex ?? 0);
+    return [...this.groups.values()].filter(isAdopting).map(({ id }) => id);
+  }
+
+  /** Makes a shutdown image that this life resumes from the base of the journal. Returns false if there is no journal. */
+  tryAdopt(image: GroupImage): boolean {
+    const { journal } = this;
+    const place = this.parts.place();
+    if (journal === undefined || place === undefined || this.state === 'ending') return false;
+    this.of(image.group).adopt(journal, image, place.mapIndex);
+    return true;
   }
 
   get journalBytes(): number {
@@ -169,6 +200,7 @@ export class Checkpoints {
   step(): void {
     this.takeSetting();
     const { journal, parts } = this;
+    if (journal !== undefined) this.watchFlushes(journal);
     if (journal === undefined || this.state !== 'open') return;
     const groups = [...this.groups.values()];
     for (const group of groups) {
@@ -191,6 +223,7 @@ export class Checkpoints {
   /** No image is begun or named any more. */
   stop(): void {
     if (this.state !== 'open') this.journal?.stop();
+    this.wasEnding ||= this.state === 'ending';
     this.state = 'stopped';
     this.cancelLook?.();
   }
@@ -200,8 +233,9 @@ export class Checkpoints {
    * @returns those of the images that it does not speak for, and what says when it is flushed
    */
   finish(images: readonly GroupImage[]): { readonly others: readonly GroupImage[]; readonly closed: Promise<void> } {
-    const others = images.filter(({ group }) => this.groups.get(group)?.firstFile === undefined);
     for (const group of this.groups.values()) group.dropNext();
+    if (this.wasEnding) return { others: images, closed: this.journal?.end() ?? Promise.resolve() };
+    const others = images.filter(({ group }) => this.groups.get(group)?.firstFile === undefined);
     return { others, closed: this.journal?.close() ?? Promise.resolve() };
   }
 
@@ -214,17 +248,29 @@ export class Checkpoints {
   private newJournal(flushing: Flushing, firstFile: number, before?: ReadJournal): Journal {
     const { self, m, disk, rules, scheduler } = this.parts;
     const onFlushed = (groups: ReadonlySet<number>): void => {
+      this.watchdog.onCompleted();
       const isNews = this.isContinued || (this.failure !== undefined && scheduler.nowMs() >= this.retryAtMs);
-      if (isNews) this.onWorking();
+      if (this.watchdog.state === 'probation') this.parts.onNews();
+      else if (isNews) this.onWorking();
       for (const group of groups) this.parts.onProgress(group);
     };
     const onFailure = (error: unknown): void => {
+      if (this.journal?.hasFailed === true) this.watchdog.reset();
       this.onFailure(error);
       this.step();
     };
     const isTold = (): boolean => this.parts.isTold();
     const parts = { life: self.incarnation, m, disk, rules, scheduler, isTold, onFlushed, onFailure };
     return new Journal(parts, flushing, firstFile, before);
+  }
+
+  private watchFlushes(journal: Journal): void {
+    const { rules, scheduler } = this.parts;
+    const limitMs = rules.overdueMs * (journal.isWaitedFor ? 1 : UNAWAITED_PATIENCE);
+    if (this.watchdog.check(journal.outstanding, limitMs, scheduler.nowMs())) {
+      this.onFailure(`a flush has not completed within ${Math.round(limitMs)} ms`);
+    }
+    if (this.watchdog.state === 'probation') journal.probe();
   }
 
   private endJournal(journal: Journal): void {
@@ -235,6 +281,7 @@ export class Checkpoints {
       if (this.state !== 'ending') return;
       this.state = 'open';
       this.journal = undefined;
+      this.watchdog.reset();
       this.isContinued = false;
       this.nextFile = journal.file + 1;
       if (this.parts.persist() === 'everysec') this.retryAtMs = scheduler.nowMs() + rules.retryMs;
@@ -315,7 +362,7 @@ export class Checkpoints {
       () => {
         if (group.next !== next) return;
         group.onNamed(next);
-        if (this.failure !== undefined && !journal.hasFailed) this.onWorking();
+        if (this.failure !== undefined && !journal.hasFailed && !this.mustLeave) this.onWorking();
         parts.onProgress(group.id);
         this.step();
       },
@@ -362,85 +409,6 @@ function* whileHolds(pieces: Iterable<Uint8Array>, holds: () => boolean): Genera
   for (const piece of pieces) {
     yield piece;
     if (!holds()) return;
-  }
-}
-
-interface KeptGroupParts {
-  journal(): Journal | undefined;
-  headOf(group: Group): ImageHead | undefined;
-}
-
-/** What the disk has of one group. */
-export class KeptGroup implements GroupJournal {
-  readonly id: number;
-  /** From which the journal speaks for it; undefined: it does not. */
-  firstFile: number | undefined;
-  /** Of one that has begun empty in the journal: what that has to have flushed. */
-  begunAt = 0;
-  /** Whose entries are written. */
-  logs: PartitionLog[] = [];
-  next: NextImage | undefined;
-  /** As of the last map. */
-  head: ImageHead | undefined;
-  /** Its image lacks blocks: another one is cut when they are mended. */
-  isLacking = false;
-  restsSinceMs: number | undefined;
-  sparedUntilMs = -Infinity;
-  private readonly parts: KeptGroupParts;
-
-  constructor(id: number, parts: KeptGroupParts) {
-    this.id = id;
-    this.parts = parts;
-  }
-
-  get mayComplete(): boolean {
-    return this.parts.journal() === undefined || (this.firstFile !== undefined && this.logs.length > 0);
-  }
-
-  /** Before its replica hears of it. */
-  onMap(group: Group): void {
-    this.head = this.parts.headOf(group);
-  }
-
-  onLog(position: number, log: PartitionLog, isInherited: boolean): void {
-    const { head } = this;
-    const journal = this.parts.journal();
-    if (journal === undefined || head === undefined || (isInherited && this.firstFile === undefined)) return;
-    if (!isInherited && this.logs.length === 0) {
-      this.firstFile = journal.file;
-      this.begunAt = journal.mark({ type: 'begin', head });
-    }
-    this.attach(position, log);
-  }
-
-  attach(position: number, log: PartitionLog): void {
-    this.parts.journal()?.attach(this.id, position, log);
-    this.logs.push(log);
-  }
-
-  onLaidDown(): void {
-    if (this.firstFile !== undefined || this.logs.length > 0)
-      this.parts.journal()?.mark({ type: 'revoke', group: this.id });
-    this.onJournalGone();
-  }
-
-  onJournalGone(): void {
-    for (const log of this.logs) log.journal = undefined;
-    this.logs = [];
-    this.firstFile = undefined;
-    this.begunAt = 0;
-    this.dropNext();
-  }
-
-  onNamed({ file, cut }: NextImage): void {
-    this.firstFile = file;
-    this.isLacking = cut.isLacking;
-    this.next = undefined;
-  }
-
-  dropNext(): void {
-    this.next?.cut.end();
-    this.next = this.restsSinceMs = undefined;
   }
 }
 

@@ -19,6 +19,7 @@ import type { ReadJournal } from '../../../replication/journal-replay.js';
 import type { LogEntry } from '../../../replication/messages.js';
 import type { LogJournal, PartitionLog } from '../../../replication/partition-log.js';
 import type { Scheduler } from '../../runtime/scheduler.js';
+import type { OutstandingWrite } from '../../runtime/flush-watchdog.js';
 import type { DiskRules, ValueDisk } from './value-disk.js';
 
 export type Flushing = 'always' | 'everysec';
@@ -47,7 +48,7 @@ export interface JournalParts {
   onFailure(error: unknown): void;
 }
 
-interface Flush {
+interface Flush extends OutstandingWrite {
   readonly file: number;
   readonly offset: number;
   readonly frame: Uint8Array;
@@ -90,6 +91,8 @@ export class Journal {
   private quickestMs = Infinity;
   private state: 'new' | 'open' | 'over' = 'new';
   private isTrimming = false;
+  /** Set while `end` removes a file. */
+  private removal: OutstandingWrite | undefined;
 
   /** @param before what earlier lives have left; else `firstFile` is above all that are there */
   constructor(parts: JournalParts, flushing: Flushing, firstFile: number, before?: ReadJournal) {
@@ -117,10 +120,16 @@ export class Journal {
     return this.newestFile;
   }
 
-  /** Of the files from that one on. */
+  /** The flush or removal that the disk has been asked for and has not answered. */
+  get outstanding(): OutstandingWrite | undefined {
+    if (this.state === 'over') return this.removal;
+    return this.hasFailed ? undefined : this.underWay;
+  }
+
+  /** Returns the disk space that the files from that one on may take. */
   bytesFrom(first: number): number {
     let bytes = 0;
-    for (const [file, length] of this.files) if (file >= first) bytes += length;
+    for (const [file, length] of this.files) if (file >= first) bytes += length + this.parts.rules.preallocatedBytes;
     return bytes;
   }
 
@@ -142,6 +151,19 @@ export class Journal {
   forgetEarlierLives(mapIndex: number): void {
     if (this.earlierLives.length > 0) this.mapIndex = mapIndex;
     this.earlierLives = [];
+  }
+
+  /** Makes the next process wait for the map at that index before it decides on what the journal covers. */
+  ignoreMapsBefore(mapIndex: number): void {
+    this.mapIndex = Math.max(this.mapIndex, mapIndex);
+    this.owesLives = true;
+  }
+
+  /** Flushes soon even if nothing is written, in order to learn how long the disk takes. */
+  probe(): void {
+    if (this.underWay !== undefined) return;
+    this.owesLives = true;
+    this.flushSoon();
   }
 
   /** From now on its entries are written. What it has by now counts as flushed: an image has it, or will have before the journal speaks for it. */
@@ -184,7 +206,8 @@ export class Journal {
   async end(): Promise<void> {
     this.stop();
     for (const file of this.files.keys()) {
-      await this.parts.disk.removeJournal(file);
+      this.removal = { bytes: 0 };
+      await this.parts.disk.removeJournal(file).finally(() => (this.removal = undefined));
       this.files.delete(file);
     }
   }
@@ -271,7 +294,8 @@ export class Journal {
     }
     const offset = this.files.get(file) ?? 0;
     const frame = finishFrame(writer, file, offset);
-    const flush = { file, offset, frame, logs, recorded: this.recorded, saysWhole, beganAtMs: parts.scheduler.nowMs() };
+    const beganAtMs = parts.scheduler.nowMs();
+    const flush = { file, offset, frame, bytes: frame.length, logs, recorded: this.recorded, saysWhole, beganAtMs };
     this.writer = new ByteWriter(Math.min(frame.length + FRAME_HEAD_BYTES, parts.rules.frameBytes));
     this.writer.skip(FRAME_HEAD_BYTES);
     this.files.set(file, offset + frame.length);

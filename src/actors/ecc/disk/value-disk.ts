@@ -1,4 +1,5 @@
 /** The disk of a node in ecc mode as those see it who keep journal and images on it (disk/value-folder.ts, or a simulated one). */
+import { DEFAULT_ECC_TIMINGS, overdueFlushMs } from '../../../cluster/ecc-timings.js';
 
 /** All of these resolve when it is flushed. What is asked of the journal is done in order, and so is what is asked of one group's image. */
 export interface ValueDisk {
@@ -26,6 +27,10 @@ export interface DiskRules {
   readonly leastJournalBytes: number;
   /** After a failure of the disk. */
   readonly retryMs: number;
+  /** Each file of the journal may be this much longer than its frames. */
+  readonly preallocatedBytes: number;
+  /** A flush that acknowledgements wait for counts as a failed disk after this time (I38). */
+  readonly overdueMs: number;
 }
 
 const MIB = 1024 * 1024;
@@ -37,4 +42,6 @@ export const DISK_RULES: DiskRules = {
   fileBytes: 16 * MIB,
   leastJournalBytes: 64 * MIB,
   retryMs: 10_000,
+  preallocatedBytes: MIB,
+  overdueMs: overdueFlushMs(DEFAULT_ECC_TIMINGS),
 };

@@ -89,9 +89,13 @@ export class GeneralWay {
     const request = this.scripts.withKeysNeeded(pending);
     // What has expired is removed before a scan.
     const mayChange = isWrite(request) || request.type === 'scan';
-    const refusal = isWrite(request) && !this.service.isDraining ? this.parts.diskTrouble?.() : undefined;
+    // A new primary serves no reads either before it has committed what it inherited.
+    const needsDisk = isWrite(request) || !primary.serving;
+    const refusal = needsDisk && !this.service.isDraining ? this.parts.diskTrouble?.() : undefined;
     if (refusal !== undefined) return pending.failed(refusal);
-    const isHeldUp = isWrite(request) && (primary.isFull || this.parts.shortage() !== undefined);
+    const isHeldUp =
+      isWrite(request) &&
+      (primary.isFull || this.parts.shortage() !== undefined || this.parts.isDiskStuck?.() === true);
     if (!primary.serving || isHeldUp || (mayChange && this.service.isDraining)) return this.waitToAttempt(pending);
     switch (request.type) {
       case 'scan':

@@ -55,6 +55,8 @@ export interface PartitionServiceParts {
   shortage(): DcacheError | undefined;
   /** Why no write is taken, though reads are answered. */
   diskTrouble?(): DcacheError | undefined;
+  /** Whether a write could not be committed here, and had better wait for the next primary. */
+  isDiskStuck?(): boolean;
   /** The log has grown: there is something to send. */
   onChanged(): void;
   /** Not decided here, to be routed anew. */

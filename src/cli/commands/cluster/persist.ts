@@ -37,7 +37,11 @@ export default class ClusterPersist extends BaseCommand {
     }
     const { nodes } = await fetchReport(flags);
     const settings = nodes.flatMap(({ ecc }) => (ecc === undefined ? [] : (ecc.persistence?.persist ?? 'off')));
-    return this.tell(new Set(settings).size > 1 ? 'mixed' : (settings[0] ?? 'always'));
+    const told = this.tell(new Set(settings).size > 1 ? 'mixed' : (settings[0] ?? 'always'));
+    const unsaved = nodes.filter(({ ecc }) => (ecc?.persistence?.unsavedGroups ?? 0) > 0).map(({ nodeId }) => nodeId);
+    if (unsaved.length > 0)
+      this.log(`this does not hold yet: some values are not on the disk of ${unsaved.join(', ')}`);
+    return told;
   }
 
   private async untilSaved(persist: string, fetch: () => Promise<ClusterReport>): Promise<void> {

@@ -7,6 +7,7 @@ import type { Persist } from '../../../../src/cluster/members.js';
 import { partitionOfSlot, slotOf } from '../../../../src/cluster/slots.js';
 import type { KvRequest } from '../../../../src/store/requests.js';
 import { applyAll, groupOf, newMap } from '../../../cluster/some-maps.js';
+import { fileOf } from '../../../support/images.js';
 import { ValueFiles } from '../../../support/memory-disk.js';
 import { bytes, set } from '../partition/served-partition.js';
 import { type Outcome, VirtualNodes } from '../virtual-nodes.js';
@@ -135,6 +136,7 @@ describe('with always', () => {
       await cluster.scheduler.advance(100);
       expect(ALL.filter((each) => cluster.node(each).failures.length > 0)).toEqual([number]);
       expect(cluster.node(number).failures).toMatchObject([{ code: 'DATA_CORRUPT' }]);
+      expect(cluster.node(number).setAside).toEqual([expect.stringContaining('less than it had acknowledged')]);
       expect(cluster.restart(number).saved).toEqual([]);
     },
   );
@@ -221,4 +223,107 @@ test('the setting is changed under load: to always, which saves what is there, a
   await fill(cluster, 'c');
   await cluster.scheduler.advance(2_000);
   expect(cluster.nodes.map(({ values }) => values.images.size + values.journal.size)).toEqual([0, 0, 0, 0, 0]);
+});
+
+/** Shuts a node down in order, as its shell does. */
+async function shutDown(cluster: VirtualNodes, number: number): Promise<void> {
+  const { side, disk, values } = cluster.node(number);
+  cluster.kill(number);
+  const { others = [], closed } = side.checkpoints?.finish(side.bequeath()) ?? {};
+  disk.hurry();
+  await closed;
+  for (const image of others) values.images.set(image.group, fileOf(image));
+}
+
+describe.each(['always', 'everysec'] as const)('a start with %s after a shutdown', (persist) => {
+  test('keeps the shutdown images as the base of the journal, and is ready when that is flushed', async () => {
+    const cluster = await clusterWith('stop');
+    await cluster.execute(1, write('old', KEYS[1]));
+    for (const number of ALL) await shutDown(cluster, number);
+    const image = cluster.node(1).values.images.get(0);
+    Object.assign(cluster, { persist, flushMs: 100 });
+    await cutPower(cluster, 'resume');
+    const { side, reports, values } = cluster.node(1);
+    expect([side.notReady, reports.at(-1)?.adopting]).toEqual([expect.stringContaining('does not cover'), [0]]);
+    await cluster.scheduler.advance(1_000);
+    expect([side.notReady, reports.at(-1)?.adopting, side.checkpoints?.unsavedGroups]).toEqual([undefined, [], 0]);
+    expect(values.images.get(0)).toBe(image);
+    await cluster.execute(1, write('new'), persist === 'always' ? 250 : 1_500);
+    await cutPower(cluster, persist === 'always' ? 'resume' : 'undo');
+    await cluster.scheduler.advance(1_000);
+    expect([await valueOf(cluster, KEYS[1]), await valueOf(cluster)]).toEqual(['old', 'new']);
+  });
+
+  test('loses nothing to a shutdown while a change to stop removes the journal', async () => {
+    const cluster = await clusterWith(persist);
+    await cluster.execute(1, write('kept'));
+    Object.assign(cluster, { persist: 'stop', flushMs: 800 });
+    await cluster.scheduler.advance(600);
+    for (const number of ALL) await shutDown(cluster, number);
+    expect(cluster.node(1).values.journal.size).toBe(0);
+    await cutPower(cluster, 'resume');
+    expect(await valueOf(cluster)).toBe('kept');
+  });
+});
+
+describe('a disk that hangs', () => {
+  test('makes its node say why and ask to leave before a link can time out, and holds writes back for the next primary', async () => {
+    const cluster = await clusterWith('always');
+    const { disk, reports, side } = cluster.node(1);
+    disk.isHung = true;
+    expect(await cluster.execute(1, write('under way'), 900)).toBeUndefined();
+    expect(reports.at(-1)?.leaving).toBe(false);
+    await cluster.scheduler.advance(300);
+    expect(reports.at(-1)).toMatchObject({ leaving: true, keepsCopy: false });
+    expect(side.notReady).toBe('the disk of n1 hangs: a flush has not completed within 1000 ms');
+    expect(await cluster.execute(1, write('held back'), 3_500)).toMatchObject({ code: 'DISK_FULL' });
+    disk.isHung = false;
+    await cluster.scheduler.advance(500);
+    expect([reports.at(-1)?.leaving, side.notReady, await valueOf(cluster)]).toEqual([false, undefined, 'under way']);
+  });
+
+  test('keeps its node out for as long as every flush is too slow', async () => {
+    const cluster = await clusterWith('always');
+    const { reports } = cluster.node(1);
+    cluster.flushMs = 2_000;
+    await cluster.execute(1, write('slow'), 1_500);
+    const since = reports.length - 1;
+    await cluster.scheduler.advance(10_000);
+    expect(reports.slice(since).filter(({ leaving }) => !leaving)).toEqual([]);
+  });
+
+  test('is given longer with everysec, which answers from memory meanwhile', async () => {
+    const cluster = await clusterWith('everysec');
+    const { disk, reports } = cluster.node(4);
+    disk.isHung = true;
+    expect(await cluster.execute(1, write('one'), 4_000)).toMatchObject({ applied: true });
+    expect(reports.at(-1)?.leaving).toBe(false);
+    await cluster.scheduler.advance(3_000);
+    expect(reports.at(-1)?.leaving).toBe(true);
+  });
+});
+
+test('the space that journal files take in advance counts towards the bound of the journal', async () => {
+  const cluster = await clusterWith('always');
+  Object.assign(cluster.diskRules, { preallocatedBytes: 1_000_000, leastJournalBytes: 3_500_000 });
+  for (let start = 0; start < 8; start++) {
+    await cutPower(cluster, 'resume');
+    await cluster.scheduler.advance(1_000);
+  }
+  expect(cluster.node(1).values.journal.size).toBeLessThanOrEqual(4);
+});
+
+test('a node that hands over keeps its state for its image, and nothing is committed until it is forgotten', async () => {
+  const cluster = await clusterWith('stop');
+  await cluster.execute(1, write('old'));
+  const member = cluster.node(5).self;
+  const departed = applyAll(MAP, [{ type: 'remove', group: 0, epoch: 1, member, keepsCopy: true }]);
+  await cluster.tellMap(11, departed);
+  expect(await valueOf(cluster)).toBe('old');
+  expect(await cluster.execute(1, write('new'), 5)).toBeUndefined();
+  expect(cluster.node(1).reports.at(-1)?.commitsWaiting).toEqual([0]);
+  await shutDown(cluster, 5);
+  expect(cluster.restart(5).saved).toMatchObject([{ incarnation: member.incarnation, isPartial: false }]);
+  await cluster.tellMap(12, applyAll(departed, [{ type: 'forget-former', group: 0, epoch: 2, members: [member] }]));
+  expect(await valueOf(cluster)).toBe('new');
 });

@@ -64,6 +64,11 @@ export class LogChecker {
     }
   }
 
+  /** A primary without backups commits and drops the entries of its image within the turn in which it resumes. */
+  onInherited(state: PartitionState, { entries }: PartitionImage): void {
+    for (const entry of entries) this.trackOf(state).arrived.set(entry.index, seenAs(entry));
+  }
+
   /** After a turn of the node. */
   check(life: EccLife): void {
     for (const partition of life.states()) this.checkPartition(life, partition);
@@ -116,7 +121,10 @@ export class LogChecker {
       if (entry === undefined || track.seen.get(index)?.digest.startsWith(`${entry.epoch}:`) === true) continue;
       track.seen.set(index, seenAs(entry));
     }
-    if (replica.primary(position) !== undefined && state.appliedIndex > before) this.checkMembers(life, partition);
+    if (replica.primary(position) !== undefined && state.appliedIndex > before) {
+      this.checkMembers(life, partition);
+      this.checkFormerMembers(life, partition);
+    }
     this.checkHolds(life, partition, track);
     track.lastIndex = log.lastIndex;
     track.lastEntry = log.entryAt(log.lastIndex);
@@ -180,6 +188,16 @@ export class LogChecker {
       if (last !== undefined && last >= state.appliedIndex) continue;
       const what = `${life.host} has committed ${state.appliedIndex} of partition ${name}, ${member.nodeId} has ${last}`;
       this.cluster.fail('I6: what is committed is in the log of every member', what);
+    }
+  }
+
+  private checkFormerMembers(life: EccLife, { group: id, position, name, state }: PartitionSeen): void {
+    for (const member of this.cluster.map.groups[id]?.former ?? []) {
+      // A former member of another partition of the group has no log of this one.
+      const last = this.lastIndexOf(member, id, position, name) ?? Infinity;
+      if (last >= state.appliedIndex) continue;
+      const what = `${life.host} has committed ${state.appliedIndex} of partition ${name}, ${member.nodeId} has ${last}`;
+      this.cluster.fail('I35: a former member has everything that is committed', what);
     }
   }
 

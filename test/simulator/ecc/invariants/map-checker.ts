@@ -140,7 +140,8 @@ export class MapChecker {
       const place = after.holders.indexOf(member.nodeId);
       const beginsEmpty = command.type === 'accept-loss' && after.logStarts[place] === before.versionFloor;
       const isHeir =
-        ['resume', 'undo'].includes(command.type) && before.inSync.some(({ nodeId }) => nodeId === member.nodeId);
+        ['resume', 'undo'].includes(command.type) &&
+        [...before.inSync, ...(before.former ?? [])].some(({ nodeId }) => nodeId === member.nodeId);
       if (!isDeclared && !beginsEmpty && !isHeir)
         this.fail('I11: members were members or declared learners', `${member.nodeId} by ${what}`);
     }

@@ -103,6 +103,12 @@ export interface Heartbeat {
   /** It takes no more requests and is about to end. */
   halting: boolean;
   resumes: SavedLife[];
+  /** The node is leaving in order to shut down, and will write its values to disk. */
+  keepsCopy: boolean;
+  /** Groups in which the node has entries that it may not commit while former members are listed. */
+  commitsWaiting: number[];
+  /** Groups whose shutdown image the journal of the node has not adopted durably yet. */
+  adopting: number[];
 }
 
 /** An earlier life of a node, of which all that it held of a group has been read from the disk. */
@@ -113,6 +119,16 @@ export interface SavedLife {
   isJournaled: boolean;
   /** It may have acknowledged more than there is. */
   isPartial: boolean;
+  logs: SavedLog[];
+}
+
+/** How far the log of one partition reaches in a copy that was read from disk. */
+export interface SavedLog {
+  position: number;
+  appliedIndex: number;
+  appliedEpoch: number;
+  lastIndex: number;
+  lastEpoch: number;
 }
 
 /** What a place costs its holder. */
@@ -824,6 +840,9 @@ function createBaseHeartbeat(): Heartbeat {
     packedFrom: 0,
     halting: false,
     resumes: [],
+    keepsCopy: false,
+    commitsWaiting: [],
+    adopting: [],
   };
 }
 
@@ -888,6 +907,23 @@ export const Heartbeat: MessageFns<Heartbeat> = {
     }
     for (const v of message.resumes) {
       SavedLife.encode(v!, writer.uint32(162).fork()).join();
+    }
+    if (message.keepsCopy !== false) {
+      writer.uint32(168).bool(message.keepsCopy);
+    }
+    if (message.commitsWaiting.length !== 0) {
+      writer.uint32(178).fork();
+      for (const v of message.commitsWaiting) {
+        writer.uint32(v);
+      }
+      writer.join();
+    }
+    if (message.adopting.length !== 0) {
+      writer.uint32(186).fork();
+      for (const v of message.adopting) {
+        writer.uint32(v);
+      }
+      writer.join();
     }
     return writer;
   },
@@ -1065,6 +1101,50 @@ export const Heartbeat: MessageFns<Heartbeat> = {
             message.resumes.push(SavedLife.decode(reader, reader.uint32()));
             continue;
           }
+          case 21: {
+            if (tag !== 168) {
+              break;
+            }
+
+            message.keepsCopy = reader.bool();
+            continue;
+          }
+          case 22: {
+            if (tag === 176) {
+              message.commitsWaiting.push(reader.uint32());
+
+              continue;
+            }
+
+            if (tag === 178) {
+              const end2 = reader.uint32() + reader.pos;
+              while (reader.pos < end2) {
+                message.commitsWaiting.push(reader.uint32());
+              }
+
+              continue;
+            }
+
+            break;
+          }
+          case 23: {
+            if (tag === 184) {
+              message.adopting.push(reader.uint32());
+
+              continue;
+            }
+
+            if (tag === 186) {
+              const end2 = reader.uint32() + reader.pos;
+              while (reader.pos < end2) {
+                message.adopting.push(reader.uint32());
+              }
+
+              continue;
+            }
+
+            break;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1079,7 +1159,7 @@ export const Heartbeat: MessageFns<Heartbeat> = {
 };
 
 function createBaseSavedLife(): SavedLife {
-  return { group: 0, incarnation: 0, isJournaled: false, isPartial: false };
+  return { group: 0, incarnation: 0, isJournaled: false, isPartial: false, logs: [] };
 }
 
 export const SavedLife: MessageFns<SavedLife> = {
@@ -1095,6 +1175,9 @@ export const SavedLife: MessageFns<SavedLife> = {
     }
     if (message.isPartial !== false) {
       writer.uint32(32).bool(message.isPartial);
+    }
+    for (const v of message.logs) {
+      SavedLog.encode(v!, writer.uint32(42).fork()).join();
     }
     return writer;
   },
@@ -1142,6 +1225,104 @@ export const SavedLife: MessageFns<SavedLife> = {
             }
 
             message.isPartial = reader.bool();
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.logs.push(SavedLog.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseSavedLog(): SavedLog {
+  return { position: 0, appliedIndex: 0, appliedEpoch: 0, lastIndex: 0, lastEpoch: 0 };
+}
+
+export const SavedLog: MessageFns<SavedLog> = {
+  encode(message: SavedLog, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.position !== 0) {
+      writer.uint32(8).uint32(message.position);
+    }
+    if (message.appliedIndex !== 0) {
+      writer.uint32(16).uint64(message.appliedIndex);
+    }
+    if (message.appliedEpoch !== 0) {
+      writer.uint32(24).uint64(message.appliedEpoch);
+    }
+    if (message.lastIndex !== 0) {
+      writer.uint32(32).uint64(message.lastIndex);
+    }
+    if (message.lastEpoch !== 0) {
+      writer.uint32(40).uint64(message.lastEpoch);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): SavedLog {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseSavedLog();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.position = reader.uint32();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.appliedIndex = longToNumber(reader.uint64());
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.appliedEpoch = longToNumber(reader.uint64());
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.lastIndex = longToNumber(reader.uint64());
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.lastEpoch = longToNumber(reader.uint64());
             continue;
           }
         }

@@ -1,0 +1,123 @@
+/** Tracks what the disk holds of one group: from which file on the journal covers it, and the image that is being written. */
+import type { Group } from '../../../cluster/cluster-map.js';
+import { type GroupImage, type ImageHead, nameOf } from '../../../replication/group-image.js';
+import type { GroupJournal } from '../../../replication/group-journal.js';
+import type { ImageCut } from '../../../replication/image-codec.js';
+import type { PartitionLog } from '../../../replication/partition-log.js';
+import type { Journal } from './journal.js';
+
+/** An image between its cut and its name. */
+export interface NextImage {
+  readonly cut: ImageCut;
+  readonly file: number;
+  /** What the journal has to have flushed. */
+  readonly recorded: number;
+  readonly indexes: readonly { readonly log: PartitionLog; readonly index: number }[];
+  state: 'writing' | 'written' | 'naming';
+}
+
+interface KeptGroupParts {
+  journal(): Journal | undefined;
+  headOf(group: Group): ImageHead | undefined;
+}
+
+/** What the disk has of one group. */
+export class KeptGroup implements GroupJournal {
+  readonly id: number;
+  /** From which the journal speaks for it; undefined: it does not. */
+  firstFile: number | undefined;
+  /** The record that the journal has to have flushed, if the group began empty in it or from a shutdown image. */
+  begunAt = 0;
+  /** Whose entries are written. */
+  logs: PartitionLog[] = [];
+  next: NextImage | undefined;
+  /** As of the last map. */
+  head: ImageHead | undefined;
+  /** Another image is to be cut as soon as the replica has all its blocks, for example because this one lacks some. */
+  isLacking = false;
+  restsSinceMs: number | undefined;
+  sparedUntilMs = -Infinity;
+  private readonly parts: KeptGroupParts;
+  /** The applied index of each partition in an adopted shutdown image, by position, until all of them are durable. */
+  private adopted: Map<number, number> | undefined;
+
+  constructor(id: number, parts: KeptGroupParts) {
+    this.id = id;
+    this.parts = parts;
+  }
+
+  get mayComplete(): boolean {
+    return this.parts.journal() === undefined || (this.firstFile !== undefined && this.logs.length > 0);
+  }
+
+  get hasAdopted(): boolean {
+    return this.adopted !== undefined;
+  }
+
+  /**
+   * I36: makes a shutdown image the base of the journal, so that the disk covers the group without writing it again.
+   * @param mapIndex of a map that has this life in sync
+   */
+  adopt(journal: Journal, image: GroupImage, mapIndex: number): void {
+    journal.ignoreMapsBefore(mapIndex);
+    this.firstFile = journal.file;
+    this.begunAt = journal.mark({ type: 'cut', group: this.id, name: nameOf(image) });
+    this.adopted = new Map(image.partitions.map(({ position, appliedIndex }) => [position, appliedIndex]));
+  }
+
+  /** Whether a power cut could still take an adopted image from this life, or leave the image ahead of other journals. */
+  isAdopting(durableIndexOf: (position: number) => number): boolean {
+    if (this.adopted === undefined) return false;
+    const isFlushed = this.begunAt <= (this.parts.journal()?.flushed ?? 0);
+    if (!isFlushed || [...this.adopted].some(([position, index]) => durableIndexOf(position) < index)) return true;
+    this.adopted = undefined;
+    return false;
+  }
+
+  /** Before its replica hears of it. */
+  onMap(group: Group): void {
+    this.head = this.parts.headOf(group);
+  }
+
+  onLog(position: number, log: PartitionLog, isInherited: boolean): void {
+    const { head } = this;
+    const journal = this.parts.journal();
+    if (journal === undefined || head === undefined || (isInherited && this.firstFile === undefined)) return;
+    if (!isInherited && this.logs.length === 0) {
+      this.firstFile = journal.file;
+      this.begunAt = journal.mark({ type: 'begin', head });
+    }
+    this.attach(position, log);
+  }
+
+  attach(position: number, log: PartitionLog): void {
+    this.parts.journal()?.attach(this.id, position, log);
+    this.logs.push(log);
+  }
+
+  onLaidDown(): void {
+    if (this.firstFile !== undefined || this.logs.length > 0)
+      this.parts.journal()?.mark({ type: 'revoke', group: this.id });
+    this.onJournalGone();
+  }
+
+  onJournalGone(): void {
+    for (const log of this.logs) log.journal = undefined;
+    this.logs = [];
+    this.firstFile = undefined;
+    this.begunAt = 0;
+    this.adopted = undefined;
+    this.dropNext();
+  }
+
+  onNamed({ file, cut }: NextImage): void {
+    this.firstFile = file;
+    this.isLacking = cut.isLacking;
+    this.next = undefined;
+  }
+
+  dropNext(): void {
+    this.next?.cut.end();
+    this.next = this.restsSinceMs = undefined;
+  }
+}

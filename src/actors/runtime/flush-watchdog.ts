@@ -1,0 +1,47 @@
+/**
+ * Notices a disk that hangs instead of returning an error (docs/replication.md, I38). Pure: it is told of flushes and of the time.
+ *
+ * After an overdue flush the disk is on probation until another flush completes in time. Otherwise a disk that is always too slow
+ * would take its node in and out of its groups for ever.
+ */
+
+/** A write is allowed one more millisecond for each so many bytes. */
+const BYTES_PER_MS = 32 * 1024;
+/** One check counts for at most this share of the limit, because a stalled event loop may not have heard of the completion yet. */
+const MAX_SHARE_PER_CHECK = 0.25;
+
+/** A write to the disk that has been started. It is recognised by its identity. */
+export interface OutstandingWrite {
+  readonly bytes: number;
+}
+
+export class FlushWatchdog {
+  state: 'healthy' | 'overdue' | 'probation' = 'healthy';
+  /** How long the current write has been seen outstanding. */
+  waitedMs = 0;
+  private write: OutstandingWrite | undefined;
+  private checkedAtMs = 0;
+
+  /** Returns true if the write has become overdue with this check. */
+  check(write: OutstandingWrite | undefined, limitMs: number, nowMs: number): boolean {
+    const elapsedMs = Math.min(nowMs - this.checkedAtMs, limitMs * MAX_SHARE_PER_CHECK);
+    this.waitedMs = write !== undefined && write === this.write ? this.waitedMs + elapsedMs : 0;
+    this.write = write;
+    this.checkedAtMs = nowMs;
+    if (write === undefined || this.state === 'overdue') return false;
+    if (this.waitedMs < limitMs + write.bytes / BYTES_PER_MS) return false;
+    this.state = 'overdue';
+    return true;
+  }
+
+  onCompleted(): void {
+    this.state = this.state === 'overdue' ? 'probation' : 'healthy';
+    this.write = undefined;
+  }
+
+  /** Forgets an overdue write without a probation. */
+  reset(): void {
+    this.state = 'healthy';
+    this.write = undefined;
+  }
+}

@@ -1,0 +1,20 @@
+/** Asynchronous operations on directories that the files of a node have in common. */
+import { open, readdir } from 'node:fs/promises';
+
+/** Makes the creation, renaming and removal of the directory's entries durable. */
+export async function syncFolder(path: string): Promise<void> {
+  const folder = await open(path, 'r');
+  await folder.sync().finally(() => folder.close());
+}
+
+/** Returns no names for a directory that does not exist. */
+export function namesIn(path: string): Promise<readonly string[]> {
+  return readdir(path).catch((error: unknown) => {
+    if (hasCode(error, 'ENOENT')) return [];
+    throw error;
+  });
+}
+
+export function hasCode(error: unknown, code: string): boolean {
+  return error instanceof Error && 'code' in error && error.code === code;
+}

@@ -1,0 +1,51 @@
+/** Opens the Raft log for the control thread. Raft mode writes it in place, for latency. Ecc mode renews leases there, and uses a thread. */
+import { logActivityPublisher } from '../actors/control/log-watch.js';
+import { ThreadActor } from '../actors/runtime/thread-actor.js';
+import type { Mode } from '../base/ids.js';
+import { LIMITS } from '../base/limits.js';
+import type { OpenLog } from '../disk/lmdb/open-log.js';
+import { WriteBehindLog } from '../raft/write-behind-log.js';
+import type { LogThreadOptions, LogWriter } from './log-thread.js';
+
+const LOG_THREAD = new URL('./log-thread.js', import.meta.url);
+/** The owner of the control thread gives up sooner, and deals with a thread that is stuck. */
+const STOP_MS = 60_000;
+
+/** @param onFailure a write has failed after its call has returned */
+export async function openControlLog(
+  mode: Mode,
+  options: LogThreadOptions,
+  onFailure: (error: unknown) => void,
+): Promise<OpenLog> {
+  if (mode === 'ecc') return openInThread(options, onFailure);
+  // Only the thread that writes the log loads lmdb.
+  const { openRaftLog } = await import('../disk/lmdb/open-log.js');
+  return openRaftLog({
+    folder: options.dataFolder,
+    maxTailBytes: LIMITS.maxLogTailBytes,
+    journalBytes: LIMITS.journalBytes,
+    onWriting: logActivityPublisher(options.logActivity),
+  });
+}
+
+async function openInThread(options: LogThreadOptions, onFailure: (error: unknown) => void): Promise<OpenLog> {
+  const thread = await ThreadActor.start<LogWriter, LogThreadOptions>({
+    name: 'the Raft log',
+    entry: LOG_THREAD,
+    options,
+    drainMs: STOP_MS,
+    endMs: STOP_MS,
+    onFailure,
+    onStuck: () => undefined,
+  });
+  let isClosing = false;
+  const log = new WriteBehindLog(await thread.ref.contents(), (write, onDurable) => {
+    if (isClosing) return;
+    thread.ref.write(write).then(onDurable).catch(onFailure);
+  });
+  const close = (): Promise<void> => {
+    isClosing = true;
+    return thread.stop();
+  };
+  return { log, close };
+}

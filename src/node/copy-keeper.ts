@@ -1,0 +1,114 @@
+/**
+ * Decides what becomes of the files that a node found on its disk at start. They are deleted for good only once the cluster has
+ * served every group for a while. If a group loses data without having used them, they are set aside for the operator.
+ */
+import { reasonOf } from '../base/errors.js';
+import { errorFields, type Logger } from '../base/log.js';
+import { SetAsideFolder } from '../disk/set-aside-folder.js';
+import type { ValueFolder } from '../disk/value-folder.js';
+
+const CHECK_MS = 250;
+
+export interface CopyKeeperDeps {
+  readonly dataFolder: string;
+  readonly values: ValueFolder;
+  readonly logger: Logger;
+  /** Whether the node knows of no group that lacks members. */
+  readonly isClusterServing: () => boolean;
+  /** How long that has to hold: several times what the Raft leader needs to notice a missing node. */
+  readonly settleMs: number;
+}
+
+export class CopyKeeper {
+  private readonly deps: CopyKeeperDeps;
+  private readonly folder: SetAsideFolder;
+  private state: 'new' | 'pending' | 'released' | 'kept' = 'new';
+  private servingSinceMs: number | undefined;
+  private timer: NodeJS.Timeout | undefined;
+  private work = Promise.resolve();
+
+  constructor(deps: CopyKeeperDeps) {
+    this.deps = deps;
+    this.folder = new SetAsideFolder(deps.dataFolder);
+  }
+
+  /** Whether an earlier process has deleted files without learning that the cluster can do without them. */
+  hasUndecidedFiles(): Promise<boolean> {
+    return this.folder.hasPending();
+  }
+
+  /** Has to be called before any file is removed, and once this process owns the data directory. It is idempotent. */
+  hold(): void {
+    if (this.state !== 'new') return;
+    const { values, logger } = this.deps;
+    this.state = 'pending';
+    this.timer = setInterval(() => this.check(), CHECK_MS).unref();
+    void this.enqueue(async () => {
+      for (const folder of await this.folder.kept()) {
+        logger.warn(
+          { folder },
+          'files of values that were set aside still take disk space; remove them when they are no longer needed',
+        );
+      }
+      await this.folder.hold(await values.files());
+    });
+  }
+
+  /** @param reason completes "files of values are set aside, because ..." */
+  keep(reason: string): void {
+    this.hold();
+    if (this.state === 'kept') return;
+    const { values, logger } = this.deps;
+    this.state = 'kept';
+    clearInterval(this.timer);
+    const kept = this.enqueue(async () => {
+      let folders = await this.folder.keep();
+      if (folders.length === 0) {
+        await this.folder.holdAtAnyCost(await values.files());
+        folders = await this.folder.keep();
+      }
+      for (const folder of folders)
+        logger.warn({ folder }, `files of values are set aside instead of deleted, because ${reason}`);
+    });
+    const refuse = (error: unknown): never => {
+      const way = `move them out of ${values.path} or free disk space, and restart the node`;
+      throw new Error(`files of values could not be set aside (${reasonOf(error)}): ${way}`, { cause: error });
+    };
+    values.allowRemovalsAfter(kept.catch(refuse));
+  }
+
+  /** Resolves when nothing is left to do. */
+  stop(): Promise<void> {
+    clearInterval(this.timer);
+    return this.work;
+  }
+
+  /** A node that has served frees the space without further delay when it is about to write new images. */
+  releaseIfServed(): Promise<void> {
+    if (this.state === 'pending' && this.servingSinceMs !== undefined) this.release();
+    return this.work;
+  }
+
+  private check(): void {
+    const { isClusterServing, settleMs } = this.deps;
+    if (!isClusterServing()) this.servingSinceMs = undefined;
+    else if (performance.now() - (this.servingSinceMs ??= performance.now()) >= settleMs) this.release();
+  }
+
+  private release(): void {
+    this.state = 'released';
+    clearInterval(this.timer);
+    void this.enqueue(() => this.folder.release());
+  }
+
+  /** Logs a failure of the task, so callers may ignore the result. */
+  private enqueue(task: () => Promise<void>): Promise<void> {
+    const { values, logger } = this.deps;
+    const done = this.work.then(task);
+    this.work = done.catch((error: unknown) => {
+      logger.warn({ ...errorFields(error), folder: this.folder.path }, 'files of values cannot be set aside');
+    });
+    values.allowRemovalsAfter(this.work);
+    return done;
+  }
+}

@@ -1,0 +1,31 @@
+/** The entry of the thread that writes the Raft log in ecc mode (raft/write-behind-log.ts). Only its types are imported elsewhere. */
+import { logActivityPublisher } from '../actors/control/log-watch.js';
+import { runActorThread } from '../actors/runtime/thread-host.js';
+import { LIMITS } from '../base/limits.js';
+import { openRaftLog } from '../disk/lmdb/open-log.js';
+import { applyLogWrite, contentsOf, type LogContents, type LogWrite } from '../raft/log-writes.js';
+
+export interface LogThreadOptions {
+  readonly dataFolder: string;
+  readonly logActivity: SharedArrayBuffer;
+}
+
+export interface LogWriter {
+  contents(): LogContents;
+  /** Returns when the write is durable. */
+  write(write: LogWrite): void;
+  dispose(): Promise<void>;
+}
+
+async function createLogWriter({ dataFolder, logActivity }: LogThreadOptions): Promise<LogWriter> {
+  const { log, close } = await openRaftLog({
+    folder: dataFolder,
+    // The control thread has all entries in memory.
+    maxTailBytes: 0,
+    journalBytes: LIMITS.journalBytes,
+    onWriting: logActivityPublisher(logActivity),
+  });
+  return { contents: () => contentsOf(log), write: (write) => applyLogWrite(log, write), dispose: close };
+}
+
+runActorThread(createLogWriter);

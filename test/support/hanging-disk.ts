@@ -1,0 +1,36 @@
+/** Makes the flushes of real nodes hang, by a library that is loaded before the C library. It needs Linux. */
+import { execFileSync } from 'node:child_process';
+import { rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+
+export const CAN_HANG_DISKS = process.platform === 'linux';
+
+export class HangingDisks {
+  private readonly folder: string;
+
+  /** Compiles the library into `folder`. */
+  constructor(folder: string) {
+    this.folder = folder;
+    execFileSync('c++', ['-O1', '-shared', '-fPIC', '-o', this.library, join(import.meta.dirname, 'hanging-disk.cc')]);
+  }
+
+  environmentOf(nodeId: string): Readonly<Record<string, string>> {
+    return { LD_PRELOAD: this.library, HANGING_DISK: this.flagOf(nodeId) };
+  }
+
+  hang(nodeId: string): void {
+    writeFileSync(this.flagOf(nodeId), '');
+  }
+
+  recover(nodeId: string): void {
+    rmSync(this.flagOf(nodeId));
+  }
+
+  private get library(): string {
+    return join(this.folder, 'hanging-disk.so');
+  }
+
+  private flagOf(nodeId: string): string {
+    return join(this.folder, `disk-of-${nodeId}-hangs`);
+  }
+}
