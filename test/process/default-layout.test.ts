@@ -8,7 +8,7 @@ import { beforeAll, describe, expect, test } from 'vitest';
 import { EXIT_RESTART } from '../../src/base/errors.js';
 import type { Child } from '../support/child.js';
 import { DCACHE } from '../support/process-cluster.js';
-import { portsInUse, takeDefaultPorts, useDefaultLayout } from './default-places.js';
+import { isAlive, portsInUse, takeDefaultPorts, useDefaultLayout } from './default-places.js';
 import { untilRedundant } from './ecc-scene.js';
 import { playScene } from './harness.js';
 import { Load } from './load/load.js';
@@ -245,12 +245,4 @@ describe.sequential('the default layout', () => {
 
 function childrenOf(pid: number): number {
   return readFileSync(`/proc/${pid}/task/${pid}/children`, 'utf8').split(' ').filter(Boolean).length;
-}
-
-function isAlive(pid: number): boolean {
-  try {
-    return process.kill(pid, 0);
-  } catch {
-    return false;
-  }
 }

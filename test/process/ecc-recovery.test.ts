@@ -49,7 +49,8 @@ async function places(scene: Scene): Promise<ReadonlyMap<string, number>> {
 }
 
 eccScene('a node that dies while it is refilled is refilled from the start, and nothing is missing', async (scene) => {
-  await scene.startAll();
+  // An unthrottled refill can begin and end between two status requests.
+  await scene.startAll({ 'recovery-rate': '1mb' });
   await untilRedundant(scene);
   await fill(scene, scene.client(), 1);
 

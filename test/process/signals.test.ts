@@ -1,7 +1,7 @@
 /** Signals that arrive twice, and exits that are forced. */
 import { beforeAll, expect } from 'vitest';
 import type { Child } from '../support/child.js';
-import { takeDefaultPorts, useDefaultLayout } from './default-places.js';
+import { isAlive, takeDefaultPorts, useDefaultLayout } from './default-places.js';
 import { eccScene, untilRedundant } from './ecc-scene.js';
 import { readAll, type Scene } from './harness.js';
 
@@ -15,10 +15,12 @@ function signalTwice(child: Child): void {
   for (const signal of ['SIGSTOP', 'SIGINT', 'SIGTERM', 'SIGCONT'] as const) child.signal(signal);
 }
 
-async function signalUntilExit(scene: Scene, child: Child): Promise<void> {
-  await scene.until(`${child.name} exits`, () => {
+/** Repeats the signal until it has forced something, because those within a second count as one. */
+async function signalUntil(scene: Scene, child: Child, isForced: () => boolean): Promise<void> {
+  await scene.until(`${child.name} is forced to stop`, () => {
+    if (isForced()) return true;
     child.signal('SIGTERM');
-    return !child.running;
+    return false;
   });
 }
 
@@ -40,7 +42,11 @@ eccScene(
 
     // Without n3 the cluster cannot spare n1, which therefore waits before it stops.
     await scene.node('n3').kill();
-    await signalUntilExit(scene, scene.node('n1'));
+    await scene.until('n3 is out of sync', async () => {
+      const positions = (await scene.status('n1'))?.map?.groups.flatMap((group) => group.positions);
+      return positions?.every(({ holder, state }) => holder !== 'n3' || state !== 'in-sync');
+    });
+    await signalUntil(scene, scene.node('n1'), () => !scene.node('n1').running);
     expect(await scene.node('n1').ended).toEqual({ exitCode: null, signal: 'SIGTERM' });
     expect(scene.node('n1').output).toContain('n1 exits without having written its values');
   },
@@ -65,7 +71,7 @@ eccScene(
     expect(await readAll(scene, scene.client(), KEYS)).toEqual(KEYS);
     const { nodes } = await scene.untilServing();
     for (const { pid } of nodes) process.kill(pid, 'SIGSTOP');
-    await signalUntilExit(scene, second);
+    await signalUntil(scene, second, () => !nodes.some(({ pid }) => isAlive(pid)));
     expect(await second.ended).toEqual({ exitCode: 6, signal: null });
     expect(second.stderr).toMatch(/not all nodes have written their values: .*n1 was ended by SIGKILL/);
     expect(second.stdout).not.toMatch(/^stopped$/m);
