@@ -2,7 +2,7 @@
  * `npm test`: the build and the static checks, two at a time, then the tests; ends at the first failure, and the last lines say what failed and how to
  * run only that.
  *
- *     npm test                                  what has to hold at every change, in less than four minutes on two processors
+ *     npm test                                  what has to hold at every change, in less than five minutes on two processors
  *     npm test -- --all                         every file, seed and scene, and this build beside earlier releases: what CI runs
  *     npm test -- --only lint,types             some steps
  *     npm test -- --only tests test/raft        some tests, with all their seeds; what follows goes to vitest
