@@ -56,7 +56,7 @@ function limitOf(text: string | undefined): number {
   return limit > 0 ? limit : Infinity;
 }
 
-function readIfPresent(path: string): string | undefined {
+export function readIfPresent(path: string): string | undefined {
   try {
     return readFileSync(path, 'utf8');
   } catch (error) {

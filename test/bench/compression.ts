@@ -9,16 +9,15 @@
  *
  * RS(3,2) on five nodes. Linux, and redis-server.
  */
-import { readFileSync } from 'node:fs';
-import { basename } from 'node:path';
 import { parseArgs } from 'node:util';
 import { describeMachine } from '../../src/bench/run/machine.js';
 import { untilStopped } from '../../src/bench/run/stop-signals.js';
 import { plainTable } from '../../src/cli/tables.js';
 import { parseBytes } from '../../src/node/option-checks.js';
 import { measureCost, type CostRow } from './compression/cost.js';
-import { FAMILIES, MadeValues } from './compression/made-values.js';
+import { MadeValues } from './compression/made-values.js';
 import { measureMemory, type MemoryRow } from './compression/memory.js';
+import { valueSources } from './compression/value-sources.js';
 
 const { values: flags } = parseArgs({
   options: {
@@ -35,25 +34,6 @@ function bytesOf(flag: 'from' | 'to'): number {
   const bytes = parseBytes(flags[flag]);
   if (bytes === undefined) throw new RangeError(`--${flag} takes bytes like 64mb, not "${flags[flag]}"`);
   return bytes;
-}
-
-/** By name: what gives one value after the other, the same each time that it is begun. */
-function valueSources(): readonly (readonly [string, () => () => string])[] {
-  if (flags.values === undefined) {
-    return FAMILIES.map((family) => [
-      family,
-      () => {
-        const made = new MadeValues(1);
-        return () => made.next(family);
-      },
-    ]);
-  }
-  const given = JSON.parse(readFileSync(flags.values, 'utf8')) as readonly string[];
-  const begin = (): (() => string) => {
-    let next = 0;
-    return () => given[next++ % given.length] ?? '';
-  };
-  return [[basename(flags.values, '.json'), begin]];
 }
 
 /** Of each length some sessions, and what they cost. */
@@ -87,9 +67,11 @@ await untilStopped(async (signal) => {
   const tables = [`${cpus} cores (${cpuModel}), load ${loadAverage.toFixed(1)}, Node ${node}`];
   if (flags.only !== 'cost') {
     const rows: MemoryRow[] = [];
-    for (const [family, begin] of valueSources()) {
+    for (const { name: family, begin } of valueSources(flags.values)) {
       say(`${family}: up to ${flags.to}`);
-      rows.push(await measureMemory(family, begin, { fromBytes: bytesOf('from'), toBytes: bytesOf('to') }, signal));
+      rows.push(
+        await measureMemory(family, () => begin(1), { fromBytes: bytesOf('from'), toBytes: bytesOf('to') }, signal),
+      );
     }
     tables.push(memoryTable(rows));
   }

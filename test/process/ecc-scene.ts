@@ -6,7 +6,7 @@ import type { ClusterReport } from '../../src/reports/cluster-report.js';
 import type { PartitionName } from '../../src/cluster/cluster-map.js';
 import { placesHeld } from '../../src/cluster/places.js';
 import { partitionOfSlot, slotOf } from '../../src/cluster/slots.js';
-import type { ClusterShape } from '../support/process-cluster.js';
+import { isRedundant, type ClusterShape } from '../support/process-cluster.js';
 import { playScene, SCENE_TIMEOUT_MS, type Scene } from './harness.js';
 
 export const RS_3_2: ClusterShape = { mode: 'ecc', nodes: 5, code: { k: 3, m: 2 } };
@@ -58,14 +58,4 @@ export function partitionOf({ map }: ClusterReport, key: string): PartitionName 
 export function primaryOf(report: ClusterReport, key: string): string {
   const { group, position } = partitionOf(report, key);
   return report.map?.groups[group]?.positions[position]?.primary ?? '';
-}
-
-function isRedundant({ map, nodes }: ClusterReport): boolean {
-  if (map === undefined || map.groups.length === 0) return false;
-  const lives = new Map(nodes.map(({ nodeId, ecc }) => [nodeId, ecc?.incarnation]));
-  const positions = map.groups.flatMap((group) => group.positions);
-  return positions.every(
-    ({ state, holder, incarnation, role, primary }) =>
-      state === 'in-sync' && lives.get(holder) === incarnation && (role === 'parity' || primary === holder),
-  );
 }

@@ -203,3 +203,14 @@ export class ProcessCluster {
     return { mode, id, peers, 'data-dir': `data-${id}`, ...listen, ...ofMode, ...ofCode };
   }
 }
+
+/** Whether the running process of every node is in sync in all of its groups, and is primary for its own partitions. */
+export function isRedundant({ map, nodes }: ClusterReport): boolean {
+  if (map === undefined || map.groups.length === 0) return false;
+  const lives = new Map(nodes.map(({ nodeId, ecc }) => [nodeId, ecc?.incarnation]));
+  const positions = map.groups.flatMap((group) => group.positions);
+  return positions.every(
+    ({ state, holder, incarnation, role, primary }) =>
+      state === 'in-sync' && lives.get(holder) === incarnation && (role === 'parity' || primary === holder),
+  );
+}

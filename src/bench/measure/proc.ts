@@ -1,5 +1,6 @@
 /** What the system says of processes: proc(5), Linux only. */
 import { readFileSync } from 'node:fs';
+import { processResidentBytes } from '../../system/resident-memory.js';
 
 /** Clock ticks a second, which Linux shows to programs on every platform that Node runs on. */
 const TICKS_A_SECOND = 100;
@@ -16,9 +17,9 @@ export function cpuSecondsOf(pids: readonly number[]): number {
   }, 0);
 }
 
-/** Resident memory of these processes. */
+/** The total resident memory of these processes, without file-backed pages. Processes that have exited do not count. */
 export function residentBytesOf(pids: readonly number[]): number {
-  return pids.reduce((sum, pid) => sum + Number(/VmRSS:\s+(\d+) kB/.exec(read(pid, 'status'))?.[1] ?? 0) * 1024, 0);
+  return pids.reduce((sum, pid) => sum + (processResidentBytes(pid) ?? 0), 0);
 }
 
 /** Empty when there is no such process. */

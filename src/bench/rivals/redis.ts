@@ -110,12 +110,17 @@ export interface TlsFiles {
   readonly ca: string;
 }
 
-/** Resolves when all replicas follow. @param replicas 0: the primary alone. @param tls the servers speak nothing else then. @param ofPrimary further flags */
+/**
+ * Resolves when all replicas follow.
+ * @param replicas 0: the primary alone. @param tls the servers speak nothing else then. @param ofPrimary further flags
+ * @param program a server that takes the flags of Redis, such as `valkey-server`
+ */
 export async function startRedisServers(
   replicas: number,
   signal: AbortSignal,
   tls?: TlsFiles,
   ofPrimary: readonly string[] = [],
+  program = 'redis-server',
 ): Promise<RedisServers> {
   const { Redis } = await import('ioredis');
   const folder = makeTemporaryFolder('redis');
@@ -126,7 +131,7 @@ export async function startRedisServers(
       tls === undefined ? ['--port', String(port)] : ['--port', '0', '--tls-port', String(port), ...flagsOf(tls)];
     const place = [...door, '--bind', '127.0.0.1', '--dir', folder];
     const role = port === primaryPort ? ofPrimary : ['--replicaof', '127.0.0.1', String(primaryPort)];
-    const command = ['redis-server', ...place, ...MEMORY_ONLY, ...role];
+    const command = [program, ...place, ...MEMORY_ONLY, ...role];
     return new NodeProcess(`redis on ${port}`, command, join(folder, `${port}.log`));
   });
   const stop = async (): Promise<void> => {

@@ -1,5 +1,5 @@
 /** What a node holds, by its metrics, and what its process takes. */
-import { readFileSync } from 'node:fs';
+import { residentBytesOf } from '../../../src/bench/measure/proc.js';
 
 export interface NodeSample {
   /** Live in the partitions that it leads; in raft mode, in the store. */
@@ -21,15 +21,8 @@ export async function sampleNode(http: string, pid: number, capBytes: number): P
   };
   return {
     ledBytes: metric('dcache_store_bytes{for="live"}'),
-    besideBytes: ownBytes(pid) - capBytes,
+    besideBytes: residentBytesOf([pid]) - capBytes,
     heapBytes: metric('nodejs_heap_size_used_bytes'),
     externalBytes: metric('nodejs_external_memory_bytes'),
   };
-}
-
-/** Linux only. */
-function ownBytes(pid: number): number {
-  const status = readFileSync(`/proc/${pid}/status`, 'utf8');
-  const kib = (name: string): number => Number(new RegExp(`${name}:\\s+(\\d+) kB`).exec(status)?.[1] ?? 0);
-  return (kib('RssAnon') + kib('RssShmem')) * 1024;
 }

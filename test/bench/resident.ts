@@ -1,0 +1,195 @@
+/**
+ * `npm run bench -- resident`: the resident memory of a cluster as the operating system counts it, beside Valkey. Each workload runs on a
+ * new cluster whose nodes are started by plain `dcache node start`. One Valkey process receives the same commands and is counted two and
+ * three times. That favours Valkey, because a real primary also has a replication backlog. Linux only. Options:
+ *
+ *   --only=kib,small,hashes    the workloads; with --compression they are sessions,rest (and html on request)
+ *   --scale=1                  multiplies the number of keys
+ *   --code=3+2                 RS(k,m) on k + m nodes
+ *   --compression              starts the nodes with compression, and writes generated JSON values
+ *   --values=FILE              writes the strings of a JSON array instead, repeated as often as needed
+ *   --soak=MINUTES --rate=N    loads, then overwrites N random keys per second (10,000) and prints a line every minute
+ *   --failures                 loads, kills m nodes, overwrites a tenth of the keys, and restarts the nodes
+ *   --rest=20                  seconds between the last write and the measurement
+ *   --spread                   one connection to each node, instead of four connections to the first node
+ *   --valkey=PROGRAM           by default valkey-server from PATH; "none" measures dcache alone
+ *   --program=FILE             the bin/dcache of another build
+ *   --json                     prints the measurements as JSON instead of tables
+ *
+ * --soak and --failures use the first workload only, and no Valkey. The exit code is 1 if a command was answered with an error.
+ */
+import { resolve } from 'node:path';
+import { parseArgs } from 'node:util';
+import { startRedisServers, type RedisServers } from '../../src/bench/rivals/redis.js';
+import { versionOf } from '../../src/bench/rivals/rival.js';
+import { describeMachine } from '../../src/bench/run/machine.js';
+import { untilStopped } from '../../src/bench/run/stop-signals.js';
+import { checkCode } from '../../src/cluster/code-layout.js';
+import { valueSources } from './compression/value-sources.js';
+import { eccShape, nameOf, type Code } from './ecc/shapes.js';
+import { runBenchmark } from './redis/generator.js';
+import { MeasuredCluster, type ClusterPlan } from './resident/measured-cluster.js';
+import { measureFailures, measurePhases, measureSoak, type Measurement, type Run } from './resident/scenarios.js';
+import { cpuTable, errorLines, failureTable, partsTable, progressLine, residentTable } from './resident/tables.js';
+import { sampleWorkload, standardWorkloads, type Workload } from './resident/workloads.js';
+
+type Scenario =
+  | { readonly type: 'phases'; readonly valkey: string | undefined }
+  | { readonly type: 'soak'; readonly minutes: number; readonly rate: number }
+  | { readonly type: 'failures' };
+
+interface Plan {
+  readonly cluster: ClusterPlan;
+  readonly workloads: readonly Workload[];
+  readonly scenario: Scenario;
+  readonly restMs: number;
+  readonly json: boolean;
+}
+
+const say = (line: string): void => void process.stderr.write(`${line}\n`);
+
+function readPlan(): Plan {
+  const { values: flags } = parseArgs({
+    options: {
+      only: { type: 'string' },
+      scale: { type: 'string', default: '1' },
+      code: { type: 'string', default: '3+2' },
+      compression: { type: 'boolean', default: false },
+      values: { type: 'string' },
+      soak: { type: 'string' },
+      rate: { type: 'string' },
+      failures: { type: 'boolean', default: false },
+      rest: { type: 'string', default: '20' },
+      spread: { type: 'boolean', default: false },
+      valkey: { type: 'string' },
+      program: { type: 'string' },
+      json: { type: 'boolean', default: false },
+    },
+  });
+  if (process.platform !== 'linux') throw new RangeError('This benchmark reads /proc, so it runs on Linux only.');
+  if (flags.soak !== undefined && flags.failures) throw new RangeError('--soak and --failures exclude each other');
+  if (flags.soak === undefined && flags.rate !== undefined) throw new RangeError('--rate applies to --soak only');
+  const scale = positive('scale', flags.scale);
+  const standard = standardWorkloads(scale);
+  const samples = valueSources(flags.values).map((source) => sampleWorkload(source, scale));
+  const generatedJson = samples.filter(({ name }) => name !== 'html');
+  const byDefault = flags.values !== undefined ? samples : flags.compression ? generatedJson : standard;
+  const workloads = flags.only === undefined ? byDefault : choose(flags.only, [...standard, ...samples]);
+  const scenario: Scenario =
+    flags.soak !== undefined
+      ? { type: 'soak', minutes: positive('soak', flags.soak), rate: positive('rate', flags.rate ?? '10000') }
+      : flags.failures
+        ? { type: 'failures' }
+        : { type: 'phases', valkey: findValkey(flags.valkey) };
+  return {
+    cluster: {
+      code: parseCode(flags.code),
+      flags: flags.compression ? { compression: 'on' } : {},
+      program: flags.program === undefined ? undefined : resolve(flags.program),
+      spread: flags.spread,
+    },
+    workloads: scenario.type === 'phases' ? workloads : workloads.slice(0, 1),
+    scenario,
+    restMs: 1000 * positive('rest', flags.rest),
+    json: flags.json,
+  };
+}
+
+function positive(flag: string, text: string): number {
+  const number = Number(text);
+  if (number > 0 && Number.isFinite(number)) return number;
+  throw new RangeError(`--${flag} is "${text}"; it must be a number above 0`);
+}
+
+function parseCode(text: string): Code {
+  const [, k, m] = (/^([1-9]\d*)\+([1-9]\d*)$/.exec(text) ?? []).map(Number);
+  if (k === undefined || m === undefined) throw new RangeError(`--code is "${text}"; it must be k+m, such as 3+2`);
+  const refusal = checkCode(k, m, k + m);
+  if (refusal !== undefined) throw refusal;
+  return { k, m };
+}
+
+function choose(names: string, all: readonly Workload[]): Workload[] {
+  return names.split(',').map((name) => {
+    const workload = all.find((each) => each.name === name);
+    if (workload !== undefined) return workload;
+    throw new RangeError(`--only takes ${all.map((each) => each.name).join(', ')}, but not "${name}"`);
+  });
+}
+
+function findValkey(given: string | undefined): string | undefined {
+  if (given === 'none') return undefined;
+  const program = given ?? 'valkey-server';
+  if (versionOf(program) !== undefined) return program;
+  throw new RangeError(`${program} cannot be run; name the server with --valkey=PROGRAM, or pass --valkey=none`);
+}
+
+function measurementsOf(
+  { scenario, cluster }: Plan,
+  run: Run,
+  workload: Workload,
+  valkey: RedisServers | undefined,
+): AsyncGenerator<Measurement> {
+  switch (scenario.type) {
+    case 'phases':
+      return measurePhases(run, workload, valkey);
+    case 'soak':
+      return measureSoak(run, workload, scenario.minutes, scenario.rate);
+    case 'failures':
+      return measureFailures(run, workload, cluster.code.m);
+  }
+}
+
+async function runWorkload(plan: Plan, workload: Workload, signal: AbortSignal): Promise<Measurement[]> {
+  const { scenario, restMs } = plan;
+  const cluster = new MeasuredCluster(plan.cluster);
+  const rows: Measurement[] = [];
+  let valkey: RedisServers | undefined;
+  try {
+    await cluster.start(signal);
+    if (scenario.type === 'phases' && scenario.valkey !== undefined)
+      valkey = await startRedisServers(0, signal, undefined, [], scenario.valkey);
+    for await (const row of measurementsOf(plan, { cluster, restMs, signal }, workload, valkey)) {
+      for (const line of [progressLine(row), ...errorLines(row)]) say(line);
+      rows.push(row);
+    }
+    return rows;
+  } catch (error) {
+    signal.throwIfAborted(); // Ctrl-C also stops the nodes, so their errors are not the cause.
+    throw error;
+  } finally {
+    await Promise.all([cluster.processes.stop(), valkey?.stop()]);
+  }
+}
+
+function describeRun({ cluster, scenario, restMs }: Plan): string {
+  const { cpus, cpuModel, node, loadAverage } = describeMachine(true);
+  const valkey = scenario.type === 'phases' && scenario.valkey !== undefined ? versionOf(scenario.valkey) : undefined;
+  return [
+    `${nameOf(eccShape(cluster.code))}, compression ${cluster.flags['compression'] ?? 'off'}, ${restMs / 1000} s of rest.`,
+    `${cpus} cores (${cpuModel}), load ${loadAverage.toFixed(1)}, Node ${node}.`,
+    ...(valkey === undefined ? [] : [`${valkey.replace(/ sha=\S+| bits=.*/g, '')}.`]),
+  ].join(' ');
+}
+
+async function main(plan: Plan): Promise<void> {
+  // The nodes inherit this environment, and the benchmark measures what a node configures by itself.
+  delete process.env['GLIBC_TUNABLES'];
+  const rows: Measurement[] = [];
+  await untilStopped(async (signal) => {
+    for (const workload of plan.workloads) rows.push(...(await runWorkload(plan, workload, signal)));
+  });
+  const tables = {
+    phases: [residentTable, partsTable, cpuTable],
+    soak: [cpuTable],
+    failures: [failureTable, partsTable],
+  }[plan.scenario.type];
+  const description = describeRun(plan);
+  const output = plan.json
+    ? JSON.stringify({ description, measurements: rows })
+    : ['', ...tables.map((table) => `${table(rows)}\n`), description].join('\n');
+  process.stdout.write(`${output}\n`);
+  if (rows.flatMap(errorLines).length > 0) process.exitCode = 1;
+}
+
+await runBenchmark(readPlan, main);
