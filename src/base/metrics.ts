@@ -242,6 +242,12 @@ export const METRICS = {
     help: 'Bytes that the store holds, by what for: live and dead values, index, and others. The sum is all.',
     labels: ['for'],
   },
+  residentMemory: {
+    type: 'gauge',
+    name: 'dcache_resident_memory_bytes',
+    help: 'Resident memory of the process, the store included. On Linux it excludes file-backed pages, which the kernel can reclaim.',
+    labels: [],
+  },
   memory: {
     type: 'gauge',
     name: 'dcache_memory_bytes',

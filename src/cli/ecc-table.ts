@@ -3,12 +3,25 @@ import { ECC_BYTES } from '../actors/data/data-plane.js';
 import { presentBytes, presentTime } from '../base/amounts.js';
 import type { MapReport } from '../cluster/map-report.js';
 import type { NodeReport } from '../reports/cluster-report.js';
+import { presentResident, totalResidentBytes } from '../reports/resident.js';
 import { fittingTable, type Cell } from './tables.js';
 
-const COLUMNS = ['node', 'pid', 'client', 'role', 'lease', 'in sync', 'keys', ...ECC_BYTES, 'bytes', 'uptime'];
+const COLUMNS = [
+  'node',
+  'pid',
+  'client',
+  'role',
+  'lease',
+  'in sync',
+  'keys',
+  ...ECC_BYTES,
+  'bytes',
+  'resident',
+  'uptime',
+];
 
 /** What is shown where there is little room, the most important first. */
-const FIRST = ['node', 'role', 'in sync', 'keys', 'bytes', 'uptime', 'pid', 'client', 'lease'];
+const FIRST = ['node', 'role', 'in sync', 'keys', 'bytes', 'resident', 'uptime', 'pid', 'client', 'lease'];
 
 /** A row a node, and the sums below. `in sync`: in how many of the groups that it has a place in. @param room characters that a line may have */
 export function eccTable(nodes: readonly NodeReport[], map: MapReport, room: number): string {
@@ -17,17 +30,26 @@ export function eccTable(nodes: readonly NodeReport[], map: MapReport, room: num
 
 function row(node: NodeReport, map: MapReport): Cell[] {
   const { nodeId, pid, clientAddress, role, keys, bytes, bytesFor, uptimeMs, ecc } = node;
-  if (!node.up) return [nodeId, '-', clientAddress || '-', 'down', '-', inSync(node, map), ...dashes(9)];
+  if (!node.up) return [nodeId, '-', clientAddress || '-', 'down', '-', inSync(node, map), ...dashes(10)];
   const lease = ecc === undefined || ecc.leaseLeftMs === 0 ? 'none' : `${ecc.leaseLeftMs} ms`;
   const classes = ECC_BYTES.map((what) => presentBytes(bytesFor[what] ?? 0));
-  const amounts = [keys, ...classes, presentBytes(bytes), presentTime(uptimeMs)];
+  const amounts = [keys, ...classes, presentBytes(bytes), presentResident(node.residentBytes), presentTime(uptimeMs)];
   return [nodeId, pid, clientAddress, role, lease, inSync(node, map), ...amounts];
 }
 
 function total(nodes: readonly NodeReport[]): Cell[] {
   const sum = (of: (node: NodeReport) => number): number => nodes.reduce((total, node) => total + of(node), 0);
   const classes = ECC_BYTES.map((what) => presentBytes(sum(({ bytesFor }) => bytesFor[what] ?? 0)));
-  return ['total', ...dashes(5), sum(({ keys }) => keys), ...classes, presentBytes(sum(({ bytes }) => bytes)), '-'];
+  const resident = presentResident(totalResidentBytes(nodes.filter(({ up }) => up)));
+  return [
+    'total',
+    ...dashes(5),
+    sum(({ keys }) => keys),
+    ...classes,
+    presentBytes(sum(({ bytes }) => bytes)),
+    resident,
+    '-',
+  ];
 }
 
 /** "4 of 5". A node that has been started anew is not the process life that the map may still hold for in sync. */

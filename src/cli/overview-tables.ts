@@ -1,6 +1,7 @@
 /** A cluster at a glance for terminals: what the page of a node shows, as far as there is room. */
 import { presentBytes, presentTime } from '../base/amounts.js';
 import { legible } from '../base/legible.js';
+import { presentResident } from '../reports/resident.js';
 import type { NodeOverview, Overview } from '../reports/status/overview.js';
 import type { Word } from '../reports/status/words.js';
 import { fittingTable, type Cell } from './tables.js';
@@ -17,10 +18,11 @@ export const COLUMNS: readonly Word[] = [
   'hits',
   'keys',
   'memory',
+  'resident',
   'up for',
 ];
 /** What is shown where there is little room, the most important first. */
-const FIRST: readonly Word[] = ['node', 'role', 'reads/s', 'writes/s', 'p99', 'memory', 'late by', 'hits'];
+const FIRST: readonly Word[] = ['node', 'role', 'reads/s', 'writes/s', 'p99', 'memory', 'resident', 'late by', 'hits'];
 /** Lines that are not rows of the lists: sentences, headings, the table of nodes without its nodes. */
 const OTHER_LINES = 11;
 const LEAST_ROWS = 3;
@@ -66,7 +68,7 @@ export function overviewTables(overview: Overview, room: number, lines: number):
     .join('\n\n');
 }
 
-function row({ nodeId, up, role, now, keys, bytes, uptimeMs }: NodeOverview): Cell[] {
+function row({ nodeId, up, role, now, keys, bytes, residentBytes, uptimeMs }: NodeOverview): Cell[] {
   if (!up) return [nodeId, 'down', ...new Array<string>(COLUMNS.length - 2).fill('-')];
   const work =
     now === undefined
@@ -79,10 +81,10 @@ function row({ nodeId, up, role, now, keys, bytes, uptimeMs }: NodeOverview): Ce
           time(now.lateMs),
           percent(now.hitRate),
         ];
-  return [nodeId, role, ...work, keys, presentBytes(bytes), presentTime(uptimeMs)];
+  return [nodeId, role, ...work, keys, presentBytes(bytes), presentResident(residentBytes), presentTime(uptimeMs)];
 }
 
-function total({ now, total: { keys, bytes } }: Overview): Cell[] {
+function total({ now, total: { keys, bytes, residentBytes } }: Overview): Cell[] {
   const work = [
     rate(now.readsPerSecond),
     rate(now.writesPerSecond),
@@ -91,7 +93,7 @@ function total({ now, total: { keys, bytes } }: Overview): Cell[] {
     '-',
     percent(now.hitRate),
   ];
-  return ['total', '-', ...work, keys, presentBytes(bytes), '-'];
+  return ['total', '-', ...work, keys, presentBytes(bytes), presentResident(residentBytes), '-'];
 }
 
 const rate = (perSecond: number): string => perSecond.toFixed(perSecond > 0 && perSecond < 10 ? 1 : 0);

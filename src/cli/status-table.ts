@@ -14,13 +14,27 @@ import {
   versionSentence,
   waitingPlaces,
 } from '../reports/status/sentences.js';
+import { presentResident } from '../reports/resident.js';
 import { eccTable } from './ecc-table.js';
 import { fittingTable, type Cell } from './tables.js';
 
-const COLUMNS = ['node', 'pid', 'client', 'control', 'role', 'term', 'commit', 'applied', 'keys', 'bytes', 'uptime'];
+const COLUMNS = [
+  'node',
+  'pid',
+  'client',
+  'control',
+  'role',
+  'term',
+  'commit',
+  'applied',
+  'keys',
+  'bytes',
+  'resident',
+  'uptime',
+];
 
 /** What is shown where there is little room, the most important first. */
-const FIRST = ['node', 'role', 'keys', 'bytes', 'uptime', 'pid', 'client'];
+const FIRST = ['node', 'role', 'keys', 'bytes', 'resident', 'uptime', 'pid', 'client'];
 
 /** @param room characters that a line may have */
 export function statusTable(report: ClusterReport, room = Infinity): string {
@@ -43,7 +57,7 @@ export function statusTable(report: ClusterReport, room = Infinity): string {
 
 function row(node: NodeReport): Cell[] {
   const { nodeId, clientAddress, controlAddress } = node;
-  if (!node.up) return [nodeId, '-', clientAddress || '-', controlAddress, 'down', '-', '-', '-', '-', '-', '-'];
+  if (!node.up) return [nodeId, '-', clientAddress || '-', controlAddress, 'down', '-', '-', '-', '-', '-', '-', '-'];
   const { pid, role, term, commit, applied, keys, bytes, uptimeMs } = node;
   return [
     nodeId,
@@ -56,6 +70,7 @@ function row(node: NodeReport): Cell[] {
     applied,
     keys,
     presentBytes(bytes),
+    presentResident(node.residentBytes),
     presentTime(uptimeMs),
   ];
 }

@@ -7,6 +7,7 @@ import { type Connected, countClients } from '../reports/activity/connected-clie
 import { type ActivitySample, keptSamples, type NodeActivity } from '../reports/activity/node-activity.js';
 import { BUSY_SPANS, SPAN_MS } from '../reports/status/overview.js';
 import { LargestValues } from '../store/largest-values.js';
+import { ownResidentBytes } from '../system/resident-memory.js';
 
 const MOST_BUSY_KEYS = 32;
 
@@ -84,6 +85,7 @@ export class ActivityWatch {
       lateMs,
       keys,
       bytes,
+      residentBytes: ownResidentBytes(),
       evictions: this.newEvictions(),
       ...this.activity.takeTotals(),
     };

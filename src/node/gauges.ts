@@ -5,6 +5,7 @@ import type { Metrics } from '../base/metrics.js';
 import { errorFields, type Logger } from '../base/log.js';
 import type { ControlActor } from '../actors/control/control-actor.js';
 import type { ActorRef } from '../actors/runtime/actor.js';
+import { ownResidentBytes } from '../system/resident-memory.js';
 
 export function registerGauges(
   metrics: Metrics,
@@ -16,6 +17,7 @@ export function registerGauges(
   for (const what of Object.keys(plane.storeStats.bytesFor)) {
     metrics.gauge('storeBytes', { for: what }, () => plane.storeStats.bytesFor[what] ?? 0);
   }
+  metrics.gauge('residentMemory', {}, ownResidentBytes);
   metrics.gauge('raftTerm', {}, () => plane.currentView?.term ?? 0);
   metrics.gauge('raftApplied', {}, () => plane.appliedIndex);
   metrics.gauge('raftIsLeader', {}, () => (plane.currentView?.role === 'leader' ? 1 : 0));

@@ -12,6 +12,7 @@ import { VERSION } from './version.js';
 import { DerivedMemoryRules } from './memory-limit.js';
 import { LIMITS } from '../base/limits.js';
 import type { NodePlane } from './node-plane.js';
+import { ownResidentBytes } from '../system/resident-memory.js';
 
 /** @param owners at the port for cluster clients */
 export function describeNode(
@@ -59,6 +60,9 @@ export function describeNode(
     maxClients: Math.min(config.connections.clients, LIMITS.maxRedisConnections),
     get usedMemoryBytes() {
       return plane.storeStats.bytes;
+    },
+    get residentMemoryBytes() {
+      return ownResidentBytes();
     },
     get clusterId() {
       return plane.currentView?.clusterId ?? '';

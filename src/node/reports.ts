@@ -21,6 +21,7 @@ import type { KnownStarts } from './known-starts.js';
 import type { Persistence } from './persistence.js';
 import { READS_VALUES } from '../reports/status/sentences.js';
 import { mapOf } from '../service/topology.js';
+import { ownResidentBytes } from '../system/resident-memory.js';
 import { VERSION } from './version.js';
 
 /** A member, or what will be one: raft id 0. */
@@ -111,6 +112,7 @@ export class Reports {
       keys,
       bytes,
       bytesFor,
+      residentBytes: ownResidentBytes(),
       packedRawBytes: packed.rawBytes,
       packedStoredBytes: packed.storedBytes,
       packingMs: Math.round(packed.ms),

@@ -1,5 +1,6 @@
 /** The page of a node: the cluster at a glance, asked for anew every two seconds while somebody looks. */
 import { presentBytes } from '../base/amounts.js';
+import { presentResident } from '../reports/resident.js';
 import type { Overview, Timeline } from '../reports/status/overview.js';
 import { element, Part, type Child } from './element.js';
 import { keySearch } from './keys.js';
@@ -144,7 +145,14 @@ function showCharts({ now, nodes, total, atMs }: Overview, all: Timeline): void 
     [{ label: 'hits', values: recent.hitRate }],
   );
   charts.keys.show(`Now ${total.keys.toLocaleString('en-US')}.`, times, [{ label: 'keys', values: recent.keys }]);
-  charts.memory.show(`Now ${presentBytes(total.bytes)}.`, times, [{ label: 'memory', values: recent.bytes }]);
+  charts.memory.show(
+    `Now data ${presentBytes(total.bytes)}, resident ${presentResident(total.residentBytes)}.`,
+    times,
+    [
+      { label: 'data', values: recent.bytes },
+      { label: 'resident', values: recent.residentBytes },
+    ],
+  );
   const lost = `Now ${perSecond(now.evictionsPerSecond)} evictions, ${perSecond(now.failuresPerSecond)} failures.`;
   charts.evictions.show(lost, times, [
     { label: 'evictions', values: recent.evictionsPerSecond },

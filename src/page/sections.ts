@@ -1,5 +1,6 @@
 /** The parts of the page that are text and tables. */
 import { presentBytes, presentTime } from '../base/amounts.js';
+import { presentResident } from '../reports/resident.js';
 import type { Finding } from '../reports/status/findings.js';
 import type { GroupOverview, NodeOverview, Overview, Total } from '../reports/status/overview.js';
 import type { Word } from '../reports/status/words.js';
@@ -63,7 +64,7 @@ const COLUMNS: readonly Word[] = [
     'hits',
     'keys',
   ] as const),
-  ...(['memory', 'room', 'up for', 'release'] as const),
+  ...(['memory', 'resident', 'room', 'up for', 'release'] as const),
 ];
 const OF_ECC: readonly Word[] = ['leads', 'holds'];
 
@@ -100,6 +101,8 @@ function cellOf(node: NodeOverview, column: Word): Child {
       return node.keys.toLocaleString('en-US');
     case 'memory':
       return memory(node);
+    case 'resident':
+      return presentResident(node.residentBytes);
     case 'room':
       return roomIn(node);
     case 'up for':
@@ -129,6 +132,8 @@ function totalOf({ nodes: all, now, total }: Pick<Overview, 'nodes' | 'total' | 
       return total.keys.toLocaleString('en-US');
     case 'memory':
       return memoryInWords(total);
+    case 'resident':
+      return presentResident(total.residentBytes);
     case 'room':
       return roomIn(total);
     default:

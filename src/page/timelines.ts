@@ -6,8 +6,12 @@ const DAY_MS = 24 * HOUR_MS;
 /** Of the hours before the last one a moment in so long is enough. */
 const LONG_SPAN_MS = 300_000;
 
+/** During an upgrade or a rollback, the answer may come from a node of a release that does not report resident memory. */
+type ReceivedTimeline = Omit<Timeline, 'residentBytes'> & Partial<Timeline>;
+
 /** The end of what is known is told again, and may be different. */
-export function joined(known: Timeline | undefined, news: Timeline): Timeline {
+export function joined(known: Timeline | undefined, received: ReceivedTimeline): Timeline {
+  const news = { ...received, residentBytes: received.residentBytes ?? received.endMs.map(() => null) };
   if (known === undefined) return news;
   const from = news.endMs[0] ?? Infinity;
   const last = news.endMs.at(-1) ?? known.endMs.at(-1) ?? 0;

@@ -46,6 +46,8 @@ export interface RedisNode {
   readonly syncsWrites: boolean;
   /** Now: what the store holds. */
   readonly usedMemoryBytes: number;
+  /** The current resident memory of this node's process, the store included. */
+  readonly residentMemoryBytes: number;
   readonly clusterId: string;
   /** So many nodes may fail at once, and nothing that was written is lost. */
   readonly copies: number;

@@ -196,9 +196,10 @@ function server({ runId, version, nodeId, mode, clusterId, owners }: RedisNode):
   };
 }
 
+/** All figures are those of this node, not of the cluster. */
 function memory(node: RedisNode): Section {
   const used = node.usedMemoryBytes;
-  const resident = process.memoryUsage.rss();
+  const resident = node.residentMemoryBytes;
   return {
     used_memory: used,
     used_memory_human: megabytes(used),
@@ -208,6 +209,8 @@ function memory(node: RedisNode): Section {
     maxmemory_human: megabytes(Number(maxMemory(node))),
     dcache_maxmemory_from_cgroup: Number(node.isMaxMemoryDerived),
     maxmemory_policy: evictionPolicy(node),
+    mem_fragmentation_ratio: (used === 0 ? 0 : resident / used).toFixed(2),
+    mem_fragmentation_bytes: resident - used,
     number_of_cached_scripts: node.scripts.texts.count,
   };
 }

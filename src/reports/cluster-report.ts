@@ -30,6 +30,8 @@ export interface NodeReport {
   readonly reachable: number;
   /** The parts of `bytes`, by what they are held for. */
   readonly bytesFor: Readonly<Record<string, number>>;
+  /** Resident memory of the process, `bytes` included. Undefined if the node is down, or if it or the node that was asked runs an earlier release. */
+  readonly residentBytes?: number | undefined;
   /** The cap of the node, what writes may still take, and in ecc mode what is held back from them; 0 without a cap. */
   readonly capBytes: number;
   readonly freeBytes: number;

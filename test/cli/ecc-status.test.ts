@@ -91,15 +91,15 @@ describe('cluster status', () => {
     const [head, first, , , total] = statusTable(report([node(1), node(2), node(3)])).split('\n');
     expect(cells(head)).toEqual([
       ...['node', 'pid', 'client', 'role', 'lease', 'in sync', 'keys'],
-      ...['live', 'dead', 'index', 'parity', 'tail', 'other', 'bytes', 'uptime'],
+      ...['live', 'dead', 'index', 'parity', 'tail', 'other', 'bytes', 'resident', 'uptime'],
     ]);
     expect(cells(first)).toEqual([
       ...['n1', '101', '127.0.0.1:7101', 'leader', '412 ms', '3 of 3', '10'],
-      ...['4.0 KiB', '0 B', '1.0 KiB', '2.0 KiB', '1.0 KiB', '0 B', '8.0 KiB', '1 min'],
+      ...['4.0 KiB', '0 B', '1.0 KiB', '2.0 KiB', '1.0 KiB', '0 B', '8.0 KiB', 'unknown', '1 min'],
     ]);
     expect(cells(total)).toEqual([
       ...['total', '-', '-', '-', '-', '-', '60'],
-      ...['12.0 KiB', '0 B', '3.0 KiB', '6.0 KiB', '3.0 KiB', '0 B', '24.0 KiB', '-'],
+      ...['12.0 KiB', '0 B', '3.0 KiB', '6.0 KiB', '3.0 KiB', '0 B', '24.0 KiB', 'unknown', '-'],
     ]);
   });
 
@@ -186,7 +186,7 @@ describe('cluster status', () => {
 
   test('has dashes for a node that is down', () => {
     const row = cells(statusTable(report([node(1), down(2), node(3)])).split('\n')[2]);
-    expect(row).toEqual(['n2', '-', '127.0.0.1:7102', 'down', '-', '0 of 3', ...new Array<string>(9).fill('-')]);
+    expect(row).toEqual(['n2', '-', '127.0.0.1:7102', 'down', '-', '0 of 3', ...new Array<string>(10).fill('-')]);
   });
 });
 

@@ -74,7 +74,9 @@ test.each<[string, ClusterReport]>([
 });
 
 test('the table has a row for every node, dashes for what a node that is down does not tell', () => {
-  const lines = statusTable(report(leader, { ...down('n2'), clientAddress: '' })).split('\n');
+  const lines = statusTable(
+    report({ ...leader, residentBytes: 64 * 2 ** 20 }, { ...down('n2'), clientAddress: '' }),
+  ).split('\n');
   expect(lines[0]?.trim().split(/\s+/)).toEqual([
     'node',
     'pid',
@@ -86,6 +88,7 @@ test('the table has a row for every node, dashes for what a node that is down do
     'applied',
     'keys',
     'bytes',
+    'resident',
     'uptime',
   ]);
   expect(lines[1]?.trim().split(/\s{2,}/)).toEqual([
@@ -99,6 +102,7 @@ test('the table has a row for every node, dashes for what a node that is down do
     '16',
     '5',
     '2.0 KiB',
+    '64.0 MiB',
     '1 min',
   ]);
   expect(lines[2]?.trim().split(/\s{2,}/)).toEqual([
@@ -107,6 +111,7 @@ test('the table has a row for every node, dashes for what a node that is down do
     '-',
     '127.0.0.1:7201',
     'down',
+    '-',
     '-',
     '-',
     '-',
@@ -141,7 +146,7 @@ test('a terminal of 80 columns gets whole lines with what matters most', () => {
     .split('\n')
     .slice(0, 4);
   expect(Math.max(...lines.map((line) => line.trimEnd().length))).toBeLessThanOrEqual(80);
-  for (const column of ['node', 'role', 'keys', 'bytes', 'uptime']) expect(lines[0]).toContain(column);
+  for (const column of ['node', 'role', 'keys', 'bytes', 'resident', 'uptime']) expect(lines[0]).toContain(column);
   expect(statusTable(report(leader))).toContain('control');
 });
 

@@ -170,10 +170,11 @@ test.skipIf(installed.length === 0)(
       const report = JSON.parse(readFileSync(join(scene.folder, 'compare.json'), 'utf8')) as CompareReport;
       expect(report).toMatchObject({ schema: 'dcache.bench.compare', version: 1, clients: 4, warmUpMs: 200 });
       expect(report.systems.map(({ system }) => system)).toEqual(systems);
-      for (const { name, rounds, bytesPerEntry, tolerates } of report.systems) {
+      for (const { name, rounds, bytesPerEntry, tolerates, memoryAfter } of report.systems) {
         expect(rounds, name).toHaveLength(5);
         expect(tolerates, name).toBe(0);
         expect(bytesPerEntry, name).toBeGreaterThan(0);
+        if (process.platform === 'linux') expect(memoryAfter?.residentBytes, name).toBeGreaterThan(0);
         for (const { perSecond } of rounds) expect(perSecond, name).toBeGreaterThan(0);
       }
       expect(leftovers(scene)).toEqual([]);

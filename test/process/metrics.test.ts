@@ -1,6 +1,7 @@
 /** What real nodes report to monitoring. */
 import { expect, test } from 'vitest';
 import { METRIC_NAMES, METRICS, type MetricName } from '../../src/base/metrics.js';
+import type { ClusterReport } from '../../src/reports/cluster-report.js';
 import type { ClusterShape, NodeFlags } from '../support/process-cluster.js';
 import { RedisSocket } from '../support/redis-socket.js';
 import { playScene } from './harness.js';
@@ -34,3 +35,28 @@ test('every documented metric is emitted, and INFO reports whether writes are lo
     expect(text).toMatch(/^loading:0\r\n(.*\r\n)*aof_enabled:1/m);
   }
 });
+
+test('the status, the metrics and INFO report the resident memory of the node beside its data', () =>
+  playScene(
+    async (scene) => {
+      await scene.startAll();
+      const { http, redis } = scene.planOf('n1');
+      const socket = await RedisSocket.open(redis);
+      await scene.until('a write succeeds', async () => (await socket.ask('SET', 'key', 'value')) === '+OK\r\n');
+      const metrics = await (await fetch(`http://${http}/metrics`)).text();
+      const info = await socket.ask('INFO', 'memory');
+      socket.close();
+      const { nodes } = JSON.parse((await scene.cli(['cluster', 'status', '--json'])).stdout) as ClusterReport;
+      const numberOf = (text: string, name: string): number =>
+        Number(new RegExp(`^${name}[: ](\\S+)`, 'm').exec(text)?.[1]);
+
+      const [used, resident] = [numberOf(info, 'used_memory'), numberOf(info, 'used_memory_rss')];
+      expect(numberOf(info, 'mem_fragmentation_bytes')).toBe(resident - used);
+      expect(info).toContain(`mem_fragmentation_ratio:${(resident / used).toFixed(2)}\r\n`);
+      for (const bytes of [resident, numberOf(metrics, 'dcache_resident_memory_bytes'), nodes[0]?.residentBytes]) {
+        // No Node.js process is smaller, and a figure in KiB would be.
+        expect(bytes).toBeGreaterThan(used + 4 * 2 ** 20);
+      }
+    },
+    { mode: 'raft', nodes: 1 },
+  ));

@@ -32,6 +32,7 @@ function describeNode(service: RpcServer, scripts: NodeScripts, owners: SlotOwne
     logsWrites: false,
     syncsWrites: false,
     usedMemoryBytes: 0,
+    residentMemoryBytes: 0,
     copies: 1,
   };
 }

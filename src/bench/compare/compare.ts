@@ -5,7 +5,7 @@
 import { resolveShape } from '../cluster/shape.js';
 import { cpuSecondsOf, residentBytesOf } from '../measure/proc.js';
 import { measureRounds, type Scenario, type ScenarioResult } from '../measure/rounds.js';
-import type { CompareReport, ComparedSystem } from '../report/compare-report.js';
+import type { CompareReport, ComparedMemory, ComparedSystem } from '../report/compare-report.js';
 import { COMPARE_SCHEMA, COMPARE_SCHEMA_VERSION } from '../report/compare-report.js';
 import { OVERLAP_RULE } from '../measure/statistics.js';
 import { startDcache } from '../rivals/dcache.js';
@@ -84,9 +84,13 @@ export async function compare(plan: ComparePlan, events: CompareEvents, signal: 
     const results = await measureRounds(scenarios, { ...plan, signal }, (round, { system }) =>
       events.onProgress(turn++, plan.rounds * scenarios.length, `round ${round} of ${plan.rounds}: ${system}`),
     );
-    const systems = results.flatMap((result, i) =>
-      loaded[i] === undefined ? [] : [describe(loaded[i], result, plan)],
-    );
+    await pause(SETTLE_MS, signal);
+    const systems: ComparedSystem[] = [];
+    for (const [i, result] of results.entries()) {
+      const each = loaded[i];
+      if (each !== undefined)
+        systems.push({ ...describe(each, result, plan), memoryAfter: await memoryOf(each.contender) });
+    }
     const { name, mix, distribution, keys, valueBytes } = plan.workload;
     return {
       schema: COMPARE_SCHEMA,
@@ -159,6 +163,13 @@ function scenarioOf(contender: Contender, { workload, clients, seed }: ComparePl
     send: () => carryOut(contender, stream.next(), values, keys),
     cpuSeconds: () => cpuSecondsOf(contender.pids),
   };
+}
+
+async function memoryOf(contender: Contender): Promise<ComparedMemory> {
+  const residentBytes = residentBytesOf(contender.pids);
+  // A system's accounting is relative to its empty state, so it can be slightly negative with very few keys.
+  const heldBytes = Math.max(0, await contender.heldBytes());
+  return { heldBytes, residentBytes: residentBytes === 0 ? null : residentBytes };
 }
 
 function describe(

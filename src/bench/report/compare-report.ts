@@ -37,6 +37,16 @@ export interface ComparedSystem {
   readonly bytesPerEntry: number;
   /** By how much the resident memory of all processes grew while the entries were loaded. */
   readonly residentGrowthPerEntry: number;
+  /** Absent in reports of earlier releases. */
+  readonly memoryAfter?: ComparedMemory;
+}
+
+/** The memory of all processes of a system after the last round, which includes the effect of the workload's writes. */
+export interface ComparedMemory {
+  /** The data held, by the system's own accounting. */
+  readonly heldBytes: number;
+  /** The fixed cost of the processes is included. Null where the operating system does not report it. */
+  readonly residentBytes: number | null;
 }
 
 export interface ComparedRound {

@@ -1,4 +1,6 @@
 /** Ratios of a comparison in words: of the first system to each other one, and where there is none, why. */
+import { presentBytes } from '../../base/amounts.js';
+import { presentResident } from '../../reports/resident.js';
 import { ratioOf } from '../measure/statistics.js';
 import type { ComparedRound, ComparedSystem, CompareReport } from './compare-report.js';
 
@@ -19,17 +21,36 @@ export function ratioRows({ systems }: Pick<CompareReport, 'systems'>): string[]
       of(({ p50Ms }) => p50Ms),
       of(({ p99Ms }) => p99Ms),
       of(({ cpuMicrosPerOperation }) => cpuMicrosPerOperation),
-      memoryRatio(first, other),
+      memoryRatio(first, other, ({ bytesPerEntry }) => bytesPerEntry),
     ];
   });
 }
 
+export const RESIDENT_COLUMNS = ['data held', 'resident', 'ratio'] as const;
+
+/** The name of each system, then its memory after the rounds. The ratio is the first system's resident memory divided by this one's. */
+export function residentRows({ systems }: Pick<CompareReport, 'systems'>): string[][] {
+  const [first] = systems;
+  if (first === undefined) return [];
+  return systems.map((system) => [
+    system.name,
+    system.memoryAfter === undefined ? 'unknown' : presentBytes(system.memoryAfter.heldBytes),
+    presentResident(system.memoryAfter?.residentBytes),
+    system === first ? '-' : memoryRatio(first, system, ({ memoryAfter }) => memoryAfter?.residentBytes ?? null),
+  ]);
+}
+
 /** Memory is compared between systems that bear as many failures; what bears fewer holds fewer copies. */
-function memoryRatio(first: ComparedSystem, other: ComparedSystem): string {
+function memoryRatio(
+  first: ComparedSystem,
+  other: ComparedSystem,
+  bytesOf: (system: ComparedSystem) => number | null,
+): string {
   if (first.tolerates !== other.tolerates)
     return other.tolerates === 0 ? 'tolerates none' : `tolerates ${other.tolerates}`;
   if (other.system === 'etcd') return 'on disk';
-  return other.bytesPerEntry === 0 ? 'not known' : presentRatio(first.bytesPerEntry / other.bytesPerEntry);
+  const [ours, theirs] = [bytesOf(first), bytesOf(other)];
+  return ours === null || theirs === null || theirs === 0 ? 'unknown' : presentRatio(ours / theirs);
 }
 
 export function presentRatio(ratio: number): string {

@@ -2,7 +2,13 @@
 import { DcacheError } from '../../base/errors.js';
 import { SYSTEMS } from '../compare/systems.js';
 import { DISTRIBUTIONS } from '../workload/key-chooser.js';
-import { COMPARE_SCHEMA, COMPARE_SCHEMA_VERSION, type ComparedSystem, type CompareReport } from './compare-report.js';
+import {
+  COMPARE_SCHEMA,
+  COMPARE_SCHEMA_VERSION,
+  type ComparedMemory,
+  type ComparedSystem,
+  type CompareReport,
+} from './compare-report.js';
 import {
   type LoadDescription,
   type Machine,
@@ -231,7 +237,12 @@ function readSystem(fields: JsonFields): ComparedSystem {
     })),
     bytesPerEntry: fields.number('bytesPerEntry'),
     residentGrowthPerEntry: fields.signedNumber('residentGrowthPerEntry'),
+    ...(fields.has('memoryAfter') ? { memoryAfter: readComparedMemory(fields.object('memoryAfter')) } : {}),
   };
+}
+
+function readComparedMemory(fields: JsonFields): ComparedMemory {
+  return { heldBytes: fields.number('heldBytes'), residentBytes: fields.numberOrNull('residentBytes') };
 }
 
 /** Nobody reads longer names and messages; a page of them would be unusable. */

@@ -4,6 +4,7 @@ import { EMPTY_BYTES, toLatin1 } from '../../base/bytes.js';
 import { shownName } from '../../store/databases.js';
 import type { LargeValue } from '../../store/largest-values.js';
 import type { Visitor } from '../../service/access.js';
+import { totalResidentBytes } from '../resident.js';
 import type { ClusterEvent } from './cluster-events.js';
 import type { ConnectedClients } from './connected-clients.js';
 import { addCounts, type BusyKey, percentile, type RequestTotals } from './activity.js';
@@ -21,6 +22,8 @@ export interface ActivitySample extends RequestTotals {
   /** At its end; 0 from a node of release 0.2.0. */
   readonly keys: number;
   readonly bytes: number;
+  /** Undefined from a node of an earlier release. */
+  readonly residentBytes?: number | undefined;
 }
 
 export interface NodeActivity {
@@ -67,6 +70,8 @@ export interface Moment {
   readonly lateMs: number;
   readonly keys: number;
   readonly bytes: number;
+  /** Null if a node does not report it. */
+  readonly residentBytes: number | null;
 }
 
 /** @param samples of one span of time, of one node or several */
@@ -87,6 +92,7 @@ export function momentOf(endMs: number, samples: readonly ActivitySample[]): Mom
     lateMs: Math.max(0, ...samples.map((sample) => sample.lateMs)),
     keys: samples.reduce((sum, { keys }) => sum + keys, 0),
     bytes: samples.reduce((sum, { bytes }) => sum + bytes, 0),
+    residentBytes: totalResidentBytes(samples),
   };
 }
 
@@ -114,6 +120,7 @@ export function momentsOf(nodes: readonly NodeActivity[], spanMs: number, isCopi
         ...momentOf(span * spanMs, [...samples.values()]),
         keys: isCopied ? Math.max(...keys) : keys.reduce((sum, one) => sum + one, 0),
         bytes: known.reduce((sum, { bytes }) => sum + bytes, 0),
+        residentBytes: totalResidentBytes(known),
       };
     });
 }

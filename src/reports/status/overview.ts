@@ -18,6 +18,7 @@ import {
 import { type ClusterEvent, eventsTogether } from '../activity/cluster-events.js';
 import { type Connected, type ConnectedClients, countClients } from '../activity/connected-clients.js';
 import type { ClusterReport, NodeReport } from '../cluster-report.js';
+import { totalResidentBytes } from '../resident.js';
 import { serviceStateOf } from './cluster-state.js';
 import { findingsOf, type Finding } from './findings.js';
 import { partOf } from './node-places.js';
@@ -51,6 +52,8 @@ export interface Overview {
 export interface Total {
   readonly keys: number;
   readonly bytes: number;
+  /** The sum over the nodes that are up; null if one of them does not report it. */
+  readonly residentBytes: number | null;
   /** 0 without a cap. */
   readonly capBytes: number;
   readonly freeBytes: number;
@@ -75,6 +78,8 @@ export interface NodeOverview {
   readonly keys: number;
   readonly bytes: number;
   readonly bytesFor: Readonly<Record<string, number>>;
+  /** Null if the node is down or does not report it. */
+  readonly residentBytes: number | null;
   readonly capBytes: number;
   readonly freeBytes: number;
   /** Partitions that it leads, and groups that it is in sync in. */
@@ -188,6 +193,7 @@ function totalOf({ nodes, mode }: ClusterReport): Total {
     // In raft mode every node has all of them.
     keys: mode === 'raft' ? Math.max(0, ...nodes.map(({ keys }) => keys)) : sum(({ keys }) => keys),
     bytes: sum(({ bytes }) => bytes),
+    residentBytes: totalResidentBytes(nodes.filter(({ up }) => up)),
     capBytes: sum(({ capBytes }) => capBytes),
     freeBytes: sum(({ freeBytes }) => freeBytes),
   };
@@ -221,6 +227,7 @@ function nodeOverview(
   return {
     ...{ nodeId, up, role, notServing, clientAddress, httpAddress, version, uptimeMs },
     ...{ keys, bytes, bytesFor, capBytes, freeBytes, answerMs, leastAnswerMs, leads, holds },
+    residentBytes: node.residentBytes ?? null,
     isShortOfNodes: up && notServing !== '' && node.reachable < node.needed,
     now: own.length === 0 ? undefined : nowOf(own, atMs),
     timeline: timelineOf(momentsOf(own, SPAN_MS)),
@@ -250,6 +257,7 @@ function timelineOf(moments: readonly Moment[]): Timeline {
     lateMs: column('lateMs'),
     keys: column('keys'),
     bytes: column('bytes'),
+    residentBytes: column('residentBytes'),
   };
 }
 

@@ -14,6 +14,8 @@ export const WORDS = {
   hits: 'Of the gets, how many have found a value.',
   keys: 'In ecc mode those that the node leads, so that the sum is all keys. In raft mode every node has all.',
   memory: 'What the node holds for data, and of how much if --max-memory says so.',
+  resident:
+    'The memory of the whole process as the operating system counts it: the data, the runtime and buffers. Size machines by this figure. Nodes of earlier releases do not report it.',
   room: 'How much of --max-memory writes may still take. Some is held back for deletes and for nodes that come back.',
   release: 'Of the program. Releases may differ while a cluster is upgraded.',
   'up for': 'Since the process was started.',

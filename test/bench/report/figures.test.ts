@@ -36,6 +36,10 @@ describe('the page', () => {
     { file: 'compare.json', report: sampleCompare() },
   ]);
 
+  it('shows the resident memory of a comparison beside the data held', () => {
+    expect(page).toContain('<th scope="row">raft</th><td>337.5 MiB</td><td>562.5 MiB</td><td>0.60</td>');
+  });
+
   it('loads nothing, and runs nothing but its own script', () => {
     expect(withoutScript(page)).not.toMatch(
       /<script(?! type="application\/json")|<link(?! rel="icon" href="data:,")|\bon\w+=|https?:/,
@@ -50,7 +54,7 @@ describe('the page', () => {
     const [, data = '{}'] = /id="charts">(.*?)<\/script>/s.exec(page) ?? [];
     const places = [...page.matchAll(/data-chart="([^"]*)"/g)].map(([, id]) => id);
     expect(Object.keys(JSON.parse(data) as object)).toEqual(places);
-    expect(places).toHaveLength(10);
+    expect(places).toHaveLength(11);
   });
 
   it('tells figures, ratios, overlaps, and that clients and servers shared the machine', () => {

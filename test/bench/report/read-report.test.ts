@@ -14,6 +14,11 @@ describe('a report file', () => {
     expect(read(sampleCompare())).toEqual(sampleCompare());
   });
 
+  it('may be a comparison of an earlier release, which has no resident memory', () => {
+    const earlier = { ...sampleCompare(), systems: sampleCompare().systems.map(({ memoryAfter: _, ...rest }) => rest) };
+    expect(read(earlier)).toStrictEqual(earlier);
+  });
+
   it('is refused with the reason when it is something else', () => {
     expect(() => readReport('x.json', '{')).toThrow(/^x\.json is not JSON/);
     expect(() => read([])).toThrow(/^x\.json is not an object/);

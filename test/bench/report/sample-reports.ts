@@ -129,6 +129,7 @@ export function sampleCompare(): CompareReport {
     }),
     bytesPerEntry,
     residentGrowthPerEntry: -3,
+    memoryAfter: { heldBytes: bytesPerEntry * 2 ** 16, residentBytes: (bytesPerEntry + 3_600) * 2 ** 16 },
   });
   return {
     schema: 'dcache.bench.compare',

@@ -82,7 +82,7 @@ describe('an overview', () => {
       clients: i < 2 ? [{ ...client, connections: 2, listening: 1 }] : [],
     }));
     const overview = overviewOf(clusterOf(MAP, { 1: full, 2: full }), activity, NOW_MS);
-    expect(overview.total).toEqual({ keys: 20, bytes: 120, capBytes: 200, freeBytes: 80 });
+    expect(overview.total).toEqual({ keys: 20, bytes: 120, residentBytes: null, capBytes: 200, freeBytes: 80 });
     expect(overview.clients).toEqual([{ ...client, connections: 4, listening: 2, nodes: ['n1', 'n2'] }]);
     expect(overviewOf(clusterOf(undefined, { 1: full, 2: full }), activity, NOW_MS).total.keys).toBe(10);
   });
@@ -120,4 +120,21 @@ test('a page joins what is new to what it knows, thins out the hours before, and
   expect(now.endMs).toEqual([3_610_000, dayMs, dayMs + 5_000, dayMs + 10_000]);
   expect(now.readsPerSecond).toEqual([1, 1, 2, 2]);
   expect(since(now, dayMs).endMs).toEqual([dayMs + 5_000, dayMs + 10_000]);
+});
+
+describe('the timeline of resident memory', () => {
+  const current = ['n1', 'n2', 'n3'].map((nodeId) => activityOf(nodeId, { residentBytes: 100 }));
+  const timelineOf = (activity: readonly NodeActivity[]) => overviewOf(clusterOf(MAP), activity, NOW_MS).timeline;
+
+  test('has a gap wherever a node did not report it', () => {
+    expect(timelineOf(current).residentBytes).toEqual([null, 300]);
+    expect(timelineOf([...current.slice(0, 2), activityOf('n3')]).residentBytes).toEqual([null, null]);
+  });
+
+  test('has a gap in a dashboard that is answered by a node of an earlier release', () => {
+    const { residentBytes: _, ...earlier } = timelineOf(current);
+    const known = joined(undefined, earlier);
+    expect(known.residentBytes).toEqual([null, null]);
+    expect(joined(known, since(timelineOf(current), NOW_MS - 1)).residentBytes).toEqual([null, 300]);
+  });
 });

@@ -2,7 +2,7 @@
 import { amount } from '../../../base/amounts.js';
 import { spreadOf } from '../../measure/statistics.js';
 import type { ComparedRound, ComparedSystem, CompareReport } from '../compare-report.js';
-import { RATIO_COLUMNS, ratioRows } from '../ratios.js';
+import { RATIO_COLUMNS, ratioRows, RESIDENT_COLUMNS, residentRows } from '../ratios.js';
 import { stacked, type RowChart } from './chart.js';
 import { renderFigure, renderTable, type Figure } from './figure.js';
 import type { LabelledComparison } from './labelled.js';
@@ -19,13 +19,25 @@ export function renderComparison(comparison: LabelledComparison, figures: readon
 <h3>${reference} to the others</h3>
 <p>Ratios of medians: above 1, ${reference} has more. ${rule} Memory is compared only with what tolerates as many failures.</p>
 ${renderTable({ head: [`${reference} :`, ...RATIO_COLUMNS], rows: ratioRows(report) }, `Ratios, ${letter}`)}
+${hasResident(report) ? renderResident(comparison) : undefined}
 <div class="grid">${figures.map(renderFigure)}</div></section>
 `;
+}
+
+/** Reports of earlier releases have no resident memory after the rounds. */
+function hasResident({ systems }: CompareReport): boolean {
+  return systems.some(({ memoryAfter }) => memoryAfter !== undefined);
+}
+
+function renderResident({ letter, report }: LabelledComparison): Markup {
+  return markup`<p>This is the memory after the rounds. The ratio is the first system's resident memory divided by that of the row.</p>
+${renderTable({ head: ['system', ...RESIDENT_COLUMNS], rows: residentRows(report) }, `Resident memory, ${letter}`)}`;
 }
 
 export function comparisonFigures({ letter, report }: LabelledComparison): Figure[] {
   return [
     memoryFigure(letter, report),
+    ...(hasResident(report) ? [residentFigure(letter, report)] : []),
     spreadFigure(letter, report, 'throughput', 'Throughput', 'answers a second', ({ perSecond }) => perSecond),
     spreadFigure(letter, report, 'p50', 'Median latency', 'ms', ({ p50Ms }) => p50Ms),
     spreadFigure(letter, report, 'p99', '99th percentile of latency', 'ms', ({ p99Ms }) => p99Ms),
@@ -64,6 +76,36 @@ function memoryFigure(letter: string, { systems }: CompareReport): Figure {
   };
 }
 
+function residentFigure(letter: string, { systems }: CompareReport): Figure {
+  const mebibytes = (bytes: number | null | undefined): number[] =>
+    typeof bytes === 'number' ? [bytes / 2 ** 20] : [];
+  const bars = systems.flatMap(({ memoryAfter }, row) =>
+    mebibytes(memoryAfter?.residentBytes).flatMap((length) => stacked(row, [{ series: 0, length }])),
+  );
+  const marks = systems.flatMap(({ memoryAfter }, row) =>
+    mebibytes(memoryAfter?.heldBytes).map((at) => ({ row, at, look: 'floor' }) as const),
+  );
+  return {
+    id: `resident${letter}`,
+    title: 'Resident memory after the rounds',
+    summary: `All processes together as the operating system counts them, their fixed cost included.`,
+    legend: [
+      { label: 'resident', look: { type: 'bar', series: 0 } },
+      { label: "data held, by the system's own accounting", look: { type: 'floor' } },
+    ],
+    chart: rowsOf(
+      systems.map(({ name }) => name),
+      'MiB',
+      bars,
+      marks,
+    ),
+    table: {
+      head: ['system', 'data held', 'resident'],
+      rows: residentRows({ systems }).map((row) => row.slice(0, -1)),
+    },
+  };
+}
+
 function spreadFigure(
   letter: string,
   { systems }: CompareReport,
@@ -96,5 +138,12 @@ function rowsOf(
   bars: RowChart['bars'],
   marks: RowChart['marks'] = [],
 ): RowChart {
-  return { type: 'rows', unit, names, most: Math.max(0, ...bars.map(({ to }) => to)), bars, marks };
+  return {
+    type: 'rows',
+    unit,
+    names,
+    most: Math.max(0, ...bars.map(({ to }) => to), ...marks.map(({ at }) => at)),
+    bars,
+    marks,
+  };
 }

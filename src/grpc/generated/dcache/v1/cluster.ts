@@ -94,6 +94,8 @@ export interface NodeStatusResponse {
   startCommand: string;
   /** The quickest answer to the node that was asked for the cluster, of those of the last minute; 0 unless it has asked for so long. */
   leastAnswerMs: number;
+  /** Resident memory of the node's process, `bytes` included. Absent if the node is down, or if it or the node that was asked runs an earlier release. */
+  residentBytes?: number | undefined;
 }
 
 export interface NodeStatusResponse_BytesForEntry {
@@ -233,6 +235,8 @@ export interface ActivitySample {
   /** At its end: keys, as in NodeStatusResponse, and what the node held for data. */
   keys: number;
   bytes: number;
+  /** Resident memory at the end of the sample, as in NodeStatusResponse. */
+  residentBytes?: number | undefined;
 }
 
 export interface SlowRequest {
@@ -776,6 +780,7 @@ function createBaseNodeStatusResponse(): NodeStatusResponse {
     answerMs: 0,
     startCommand: "",
     leastAnswerMs: 0,
+    residentBytes: undefined,
   };
 }
 
@@ -888,6 +893,9 @@ export const NodeStatusResponse: MessageFns<NodeStatusResponse> = {
     }
     if (message.leastAnswerMs !== 0) {
       writer.uint32(369).double(message.leastAnswerMs);
+    }
+    if (message.residentBytes !== undefined) {
+      writer.uint32(376).uint64(message.residentBytes);
     }
     return writer;
   },
@@ -1194,6 +1202,14 @@ export const NodeStatusResponse: MessageFns<NodeStatusResponse> = {
             }
 
             message.leastAnswerMs = reader.double();
+            continue;
+          }
+          case 47: {
+            if (tag !== 376) {
+              break;
+            }
+
+            message.residentBytes = longToNumber(reader.uint64());
             continue;
           }
         }
@@ -2183,6 +2199,7 @@ function createBaseActivitySample(): ActivitySample {
     lateMs: 0,
     keys: 0,
     bytes: 0,
+    residentBytes: undefined,
   };
 }
 
@@ -2227,6 +2244,9 @@ export const ActivitySample: MessageFns<ActivitySample> = {
     }
     if (message.bytes !== 0) {
       writer.uint32(96).uint64(message.bytes);
+    }
+    if (message.residentBytes !== undefined) {
+      writer.uint32(104).uint64(message.residentBytes);
     }
     return writer;
   },
@@ -2348,6 +2368,14 @@ export const ActivitySample: MessageFns<ActivitySample> = {
             }
 
             message.bytes = longToNumber(reader.uint64());
+            continue;
+          }
+          case 13: {
+            if (tag !== 104) {
+              break;
+            }
+
+            message.residentBytes = longToNumber(reader.uint64());
             continue;
           }
         }
