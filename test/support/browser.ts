@@ -9,7 +9,15 @@ export const BROWSER = ['chromium', 'google-chrome', 'chrome'].find(
   (name) => spawnSync(name, ['--version'], { timeout: 10_000 }).status === 0,
 );
 
-const FLAGS = ['--headless', '--no-sandbox', '--disable-gpu', '--hide-scrollbars'];
+/** Without these, Chromium contacts its vendor's servers at every start. */
+const OFFLINE = [
+  '--disable-background-networking',
+  '--disable-component-update',
+  '--disable-sync',
+  '--disable-quic',
+  '--no-first-run',
+];
+const FLAGS = ['--headless', '--no-sandbox', '--disable-gpu', '--hide-scrollbars', ...OFFLINE];
 
 /** Runs it with a profile of its own, and resolves with what it has printed. */
 export async function browse(address: string, ...flags: readonly string[]): Promise<string> {
