@@ -260,6 +260,13 @@ const WORDS_PER_PAGE = SLOTS_PER_PAGE * 2;
 const PAGES_PER_CHUNK = 64;
 /** The first chunk grows by this part of itself, at least a page. */
 const FIRST_CHUNK_GROWTH = 1 / 4;
+/** It is replaced once a chunk of this part of its size would do. */
+const FIRST_CHUNK_SHRINK = 0.6;
+
+/** The size in pages of a first chunk that holds `pages`. */
+function withRoomToGrow(pages: number): number {
+  return Math.min(PAGES_PER_CHUNK, pages + Math.max(1, Math.floor(pages * FIRST_CHUNK_GROWTH)));
+}
 
 /**
  * Space for what an insert moves about, shared by all indexes of a process, of which each would need it for a moment only. As large
@@ -305,8 +312,7 @@ export class IndexPages {
     if (chunk === undefined) {
       this.chunks.push(new Int32Array(WORDS_PER_PAGE * (page === 0 ? 1 : PAGES_PER_CHUNK)));
     } else if (page < PAGES_PER_CHUNK && chunk.length === page * WORDS_PER_PAGE) {
-      const pages = Math.min(PAGES_PER_CHUNK, page + Math.max(1, Math.floor(page * FIRST_CHUNK_GROWTH)));
-      const larger = new Int32Array(WORDS_PER_PAGE * pages);
+      const larger = new Int32Array(WORDS_PER_PAGE * withRoomToGrow(page));
       larger.set(chunk);
       this.chunks[0] = larger;
     }
@@ -326,8 +332,19 @@ export class IndexPages {
       this.owners[page] = owner;
       owner.pageMoved(last, page);
     }
-    // One spare chunk stays, against a store that swings around a boundary.
-    if (this.chunks.length > 1 && last <= (this.chunks.length - 2) * PAGES_PER_CHUNK) this.chunks.pop();
+    this.maybeShrink();
+  }
+
+  /** Half a chunk of free pages stays, so that an index whose size swings around a boundary does not allocate each time. */
+  private maybeShrink(): void {
+    const { chunks, pageCount } = this;
+    if (chunks.length > 1) {
+      if (pageCount <= (chunks.length - 1.5) * PAGES_PER_CHUNK) chunks.pop();
+      return;
+    }
+    const [first] = chunks;
+    const words = withRoomToGrow(pageCount) * WORDS_PER_PAGE;
+    if (first !== undefined && words <= first.length * FIRST_CHUNK_SHRINK) chunks[0] = first.slice(0, words);
   }
 
   /** Words of the chunk that holds `page`; valid until a page is allocated or freed. */

@@ -119,7 +119,7 @@ describe('the hash index', () => {
     expect(index.heldBytes / 200_000).toBeLessThan(12);
     for (let i = 200_000; i >= 1; i--) index.remove(tags[i - 1] ?? 0, i);
     expect(index.size).toBe(0);
-    expect(index.heldBytes).toBeLessThan(700_000);
+    expect(index.heldBytes).toBeLessThan(32_000);
   });
 
   it('finds every entry when one bucket is filled to its load limit again and again', () => {

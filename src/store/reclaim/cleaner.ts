@@ -18,12 +18,23 @@ import type { Placement } from '../placement.js';
 import { RecordView } from '../record.js';
 import { type Head, HEADS, type Segment } from '../segment.js';
 
-/** Share of live bytes that is worked for. Under endless overwriting each byte is then written four times. */
+/**
+ * The share of live bytes that cleaning works for in raft mode, and near the memory limit. Under uniform overwriting each byte is then
+ * written four times. Replicas of raft mode decide by it, so it is a part of the log format.
+ */
 const DENSE = 0.88;
-/** The same while there are writes, where cleaning can be finished behind them: each byte is written twice. */
-const DENSE_WHILE_BUSY = 0.75;
-/** Of the largest segment: so much may be dead then in any case, since a small store would move what lives about as often as it is written to. */
-const DEAD_WHILE_BUSY_SHARE = 3 / 16;
+/** The same in ecc mode while there are writes. Dead bytes and their parity then add less than a fifth to the live data. */
+const DENSE_WHILE_BUSY = 0.85;
+/** The same in ecc mode once writes have paused. */
+const DENSE_AT_REST = 0.93;
+/** A small store may be this sparse while there are writes, which halves its moves and costs little memory. */
+const SMALL_STORE_DENSE = 0.75;
+/** The least and the most that a small store leaves dead, in largest segments. With less it would move a record for each write. */
+const SMALL_STORE_DEAD_SEGMENTS = { least: 3 / 16, most: 2 };
+/** Free numbers below the highest segment leave stripes partly empty. Compaction begins when they exceed this share of the segments. */
+const GAP_SHARE = 1 / 64;
+/** While there are writes, this many further gaps are left for new segments to fill. */
+const GAPS_WHILE_BUSY = 3;
 /** A segment with a smaller share of dead bytes is not worth the moves. The gap at its end is none: it would come again. */
 const MIN_DEAD_SHARE = 1 / 32;
 /** What looking at a record costs, counted in bytes moved. */
@@ -89,7 +100,25 @@ export class Cleaner {
 
   /** As `step`, in one segment, when nobody writes. False if there is nothing to do. */
   stepInOne(budgetBytes: number): boolean {
-    return this.cap.mayClean && this.isWanted && this.relieve(budgetBytes, MIN_DEAD_SHARE);
+    const isWanted = this.isWanted || this.isSparserThan(DENSE_AT_REST);
+    return this.cap.mayClean && isWanted && this.relieve(budgetBytes, MIN_DEAD_SHARE);
+  }
+
+  /**
+   * Whether `compact` is worth its moves although memory is not short. Near the memory limit, writes fill the gaps that eviction leaves.
+   * Takes time in proportion to the number of segments.
+   */
+  needsCompaction(isAtRest: boolean): boolean {
+    const { table } = this.store;
+    if (table.droppedCount > 0 || !this.cap.mayClean || !(isAtRest || this.cap.isAmple)) return false;
+    const highest = this.highestSealed;
+    if (highest === undefined) return false;
+    let gaps = 0;
+    for (let number = table.layout.firstOfSize(highest.sizeBytes); number < highest.number; number++) {
+      if (table.maybe(number) === undefined) gaps++;
+    }
+    const fullSegments = table.writtenBytes / highest.sizeBytes;
+    return gaps > fullSegments * GAP_SHARE + (isAtRest ? 0 : GAPS_WHILE_BUSY);
   }
 
   /**
@@ -98,7 +127,7 @@ export class Cleaner {
    * @param isForRoomBelow only what takes no less than the highest segment, which may then move down (`compact`).
    */
   relieve(budgetBytes: number, minDeadShare: number, isForRoomBelow = false): boolean {
-    const leastBytes = isForRoomBelow ? this.highestBytes : 0;
+    const leastBytes = isForRoomBelow ? (this.highestSealed?.sizeBytes ?? 0) : 0;
     const victim = this.currentVictim(minDeadShare, leastBytes);
     return victim !== undefined && this.clean(victim, budgetBytes) >= 0;
   }
@@ -183,15 +212,18 @@ export class Cleaner {
   private get isWantedNow(): boolean {
     if (!this.finishesAtRest) return this.isWanted;
     const { liveBytes, writtenBytes, layout } = this.store.table;
-    const leftBytes = Math.max(layout.largestBytes * DEAD_WHILE_BUSY_SHARE, writtenBytes * (1 - DENSE_WHILE_BUSY));
     // The cap last: it has to ask all groups of the node.
-    if (writtenBytes - liveBytes > leftBytes || this.cap.isTight) return true;
-    return liveBytes < writtenBytes * DENSE && !this.cap.isAmple;
+    if (writtenBytes - liveBytes > deadBytesWhileBusy(writtenBytes, layout.largestBytes) || this.cap.isTight)
+      return true;
+    return this.isSparserThan(DENSE) && !this.cap.isAmple;
   }
 
   private get isWanted(): boolean {
-    if (this.cap.isTight) return true;
-    return this.store.table.liveBytes < this.store.table.writtenBytes * DENSE;
+    return this.cap.isTight || this.isSparserThan(DENSE);
+  }
+
+  private isSparserThan(liveShare: number): boolean {
+    return this.store.table.liveBytes < this.store.table.writtenBytes * liveShare;
   }
 
   /** Number of the segment that would be cleaned next if its bytes were here; 0: none, or nothing is to be cleaned now. */
@@ -208,14 +240,14 @@ export class Cleaner {
     return this.worst(({ state, isRaw }) => state === 'sealed' && !isRaw, minDeadShare)?.number ?? 0;
   }
 
-  /** Size of the sealed segment with the highest number; 0: there is none. */
-  private get highestBytes(): number {
+  /** The sealed segment with the highest number. */
+  private get highestSealed(): Segment | undefined {
     const { table } = this.store;
     for (let number = table.limit - 1; number > 0; number--) {
       const segment = table.maybe(number);
-      if (segment?.state === 'sealed') return segment.sizeBytes;
+      if (segment?.state === 'sealed') return segment;
     }
-    return 0;
+    return undefined;
   }
 
   private currentVictim(minDeadShare = MIN_DEAD_SHARE, leastBytes = 0): Segment | undefined {
@@ -301,4 +333,10 @@ export class Cleaner {
 
 function deadShare({ liveBytes, length }: Segment): number {
   return 1 - liveBytes / length;
+}
+
+function deadBytesWhileBusy(writtenBytes: number, segmentBytes: number): number {
+  const { least, most } = SMALL_STORE_DEAD_SEGMENTS;
+  const ofSmallStore = Math.min(writtenBytes * (1 - SMALL_STORE_DENSE), most * segmentBytes);
+  return Math.max(least * segmentBytes, ofSmallStore, writtenBytes * (1 - DENSE_WHILE_BUSY));
 }

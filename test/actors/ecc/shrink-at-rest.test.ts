@@ -41,3 +41,21 @@ test('memory of deleted values comes back though nobody writes any more, and the
   await cluster.scheduler.advance(20_000);
   expect(logged()).toBe(before);
 });
+
+const SURVIVORS = 1_500;
+const MANY_KEYS = Array.from({ length: 4 * SURVIVORS }, (_, i) => new TextEncoder().encode(`key ${i}`));
+const sumOf = (part: 'live' | 'parity'): number =>
+  cluster.nodes.reduce((sum, { side }) => sum + (side.storeStats.bytesFor[part] ?? 0), 0);
+
+test('stripes are compacted without a memory limit', async () => {
+  cluster = new VirtualNodes(3);
+  await cluster.tellMap(5, newMap(2, 1));
+  await cluster.executeAll(MANY_KEYS.map(set), 2_000, () => undefined);
+  // The newest values stay. They lie in the highest segments, which have no dead bytes and are never cleaned.
+  await cluster.executeAll(MANY_KEYS.slice(0, -SURVIVORS).map(del), 2_000, () => undefined);
+  await cluster.scheduler.advance(10_000);
+  expect(sumOf('parity') / sumOf('live')).toBeLessThan(0.6);
+  const before = logged();
+  await cluster.scheduler.advance(20_000);
+  expect(logged()).toBe(before);
+});

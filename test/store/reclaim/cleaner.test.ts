@@ -28,3 +28,17 @@ it('a small store that is cleaned at rest moves little while it is written to, a
   expect(deadBytes(atRest)).toBeLessThan(0.2 * atRest.partition.table.liveBytes);
   for (let i = 0; i < KEYS; i++) expect(atRest.lookUp(bytes(`key-${i}`), 0)).toBe('hit');
 });
+
+it('a large store keeps its dead bytes within a fifth of the live ones under endless overwriting', () => {
+  const store = smallStore({ layout: STANDARD_LAYOUT, cleansAtRest: true });
+  const [keys, value, prng] = [12_000, patterned(1_024, 0), new Prng(1)];
+  let mostDead = 0;
+  for (let i = 0; i < 4 * keys; i++) {
+    store.set(bytes(`key-${i < keys ? i : prng.below(keys)}`), value, i, 0);
+    mostDead = Math.max(mostDead, deadBytes(store));
+  }
+  const { liveBytes } = store.partition.table;
+  expect(mostDead / liveBytes).toBeLessThan(0.2);
+  while (store.cleaner.stepInOne(100_000));
+  expect(deadBytes(store) / liveBytes).toBeLessThan(0.08);
+});

@@ -18,6 +18,8 @@ const REPACKING_BYTES = 512 * 1024;
 const ASKED_MS = 50;
 /** Members that are short are asked so often how they stand, though nothing is written. */
 const STANDING_NEWS_MS = 100;
+/** A partition that is being written to is checked for partly empty stripes at this interval. */
+const COMPACTION_CHECK_MS = 1_000;
 const FOR_MEMBERS: ReliefTerms = { isLastResort: true, isForMembers: true };
 
 export interface PartitionUpkeepParts extends Omit<UpkeepElsewhereParts, 'mayChange'> {
@@ -47,6 +49,7 @@ export class PartitionUpkeep {
   private toldEvicted = 0;
   /** When something was last given up for members that are full: news from before say nothing of it. */
   private helpedAtMs = Number.MIN_SAFE_INTEGER;
+  private nextCompactionMs = Number.MIN_SAFE_INTEGER;
 
   constructor(parts: PartitionUpkeepParts) {
     this.parts = parts;
@@ -73,11 +76,22 @@ export class PartitionUpkeep {
     this.repack();
     if (this.rest.isDue) this.rest.onShrunk(this.parts.change(() => this.rest.shrink()).index);
     const { store } = this.parts.primary;
+    if (this.isTimeToCompact) this.parts.change(() => store.cleaner.compact(BUDGET_BYTES));
     if (store.owesCleaning) this.parts.change(() => store.catchUp(STEP_BYTES));
     const nowMs = this.parts.clock.timeMs();
     if (this.parts.clock.maybeLogTime(nowMs)) this.parts.onChanged();
     if (!store.expirer.isDueAt(nowMs) && !store.hasToEvict) return store.owesCleaning;
     return this.parts.change(() => store.tick(nowMs, STEP_BYTES)).index > 0 || store.owesCleaning;
+  }
+
+  /** Whether stripes are to be compacted although writes go on. At rest, `ShrinkAtRest` does that. */
+  private get isTimeToCompact(): boolean {
+    const { primary, scheduler } = this.parts;
+    const nowMs = scheduler.nowMs();
+    if (nowMs < this.nextCompactionMs || !this.rest.isPending || primary.memory.isReleasing) return false;
+    const isNeeded = primary.store.cleaner.needsCompaction(false);
+    if (!isNeeded) this.nextCompactionMs = nowMs + COMPACTION_CHECK_MS;
+    return isNeeded;
   }
 
   private tellRoom(): void {
@@ -147,8 +161,8 @@ const REST_MS = 500;
 const BUDGET_BYTES = 256 * 1024;
 
 /**
- * Gives memory back where nobody writes any more, since cleaning otherwise goes along with writes: dead records first, then open segments
- * much larger than what lives in them, for whose growth every member keeps room. One segment at a time, since a release has a place in the
+ * Gives memory back where nobody writes any more, since cleaning otherwise goes along with writes: dead records first, then partly empty
+ * stripes, then open segments much larger than what lives in them, for whose growth every member keeps room. One segment at a time, since a release has a place in the
  * log of every member.
  */
 class ShrinkAtRest {
@@ -161,6 +175,11 @@ class ShrinkAtRest {
   constructor(primary: LedPartition, scheduler: Scheduler) {
     this.primary = primary;
     this.scheduler = scheduler;
+  }
+
+  /** Whether the partition has changed since there was last nothing to gain. */
+  get isPending(): boolean {
+    return this.restsSinceMs !== Infinity;
   }
 
   /** Whether it is time to `shrink`. To be called often. */
@@ -177,7 +196,9 @@ class ShrinkAtRest {
   /** A change, if there is anything to gain. */
   shrink(): void {
     const { cleaner } = this.primary.store;
-    if (!cleaner.stepInOne(BUDGET_BYTES)) cleaner.vacateOpen(BUDGET_BYTES);
+    if (cleaner.stepInOne(BUDGET_BYTES)) return;
+    if (cleaner.needsCompaction(true) && cleaner.compact(BUDGET_BYTES)) return;
+    cleaner.vacateOpen(BUDGET_BYTES);
   }
 
   /** @param index of the change; 0: there was nothing to gain */
