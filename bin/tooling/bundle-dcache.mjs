@@ -3,7 +3,7 @@
  * reading modules one by one was half of the processor time of starting a node. The library for programs stays as it is in dist/.
  */
 import { existsSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
-import { dirname, join, relative } from 'node:path';
+import { basename, dirname, join, relative } from 'node:path';
 import { readFile } from 'node:fs/promises';
 import { ROOT, filesUnder } from './files.mjs';
 import { ToolError } from './run.mjs';
@@ -92,6 +92,22 @@ function withConstants(text) {
   return lines.join('\n');
 }
 
+/** V8 keeps the source of a module, with two bytes per character if any is not ASCII. esbuild escapes all but those in regular expressions. */
+function inAscii(text) {
+  return text.replace(/[\u0080-\uffff]/g, (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`);
+}
+
+/** Each thread keeps its sources in memory, of which a third are comments and indentation. Names stay, for stack traces and profiles. */
+function compacted(esbuild, path, text) {
+  const layout = { minifyWhitespace: true, lineLimit: 200, legalComments: 'inline' };
+  return esbuild.transform(text, {
+    ...layout,
+    sourcefile: basename(path),
+    sourcemap: 'external',
+    sourcesContent: false,
+  });
+}
+
 /** Makes bundle/ of dist/ anew. Nothing while there is no command line in dist/. */
 export async function bundleDcache() {
   rmSync(join(ROOT, FOLDER), { recursive: true, force: true });
@@ -110,7 +126,7 @@ export async function bundleDcache() {
       platform: 'node',
       target: 'node20',
       external: [...OUTSIDE, ...NEVER_LOADED],
-      sourcemap: 'linked',
+      sourcemap: 'inline',
       sourcesContent: false,
       banner: { js: BANNER },
       logLevel: 'warning',
@@ -118,7 +134,9 @@ export async function bundleDcache() {
     });
     for (const { path, text } of outputFiles) {
       mkdirSync(dirname(path), { recursive: true });
-      writeFileSync(path, path.endsWith('.js') ? withConstants(text) : text);
+      const { code, map } = await compacted(esbuild, path, withConstants(text));
+      writeFileSync(path, `${inAscii(code)}//# sourceMappingURL=${basename(path)}.map\n`);
+      writeFileSync(`${path}.map`, map);
     }
     keepEarlierThreads();
   } catch (error) {

@@ -1,4 +1,5 @@
 /** What `bin/dcache` runs, as the build has left it. */
+import { isAscii } from 'node:buffer';
 import { spawnSync } from 'node:child_process';
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { isBuiltin } from 'node:module';
@@ -65,9 +66,15 @@ describe('bundle/', () => {
 
   test('keeps constants constant, and what changes variable', () => {
     const start = readFileSync(join(ROOT, 'bundle/cli/commands/node/start.js'), 'utf8');
-    expect(start).toMatch(/^const PROBE_MS = \d+;$/m);
-    expect(start).toMatch(/^const Receiver = class /m);
-    expect(start).toMatch(/^var sharedScratch = /m);
+    expect(start).toMatch(/\bconst\sPROBE_MS=\s?\d+;/);
+    expect(start).toMatch(/\bconst\sReceiver=\s?class\b/);
+    expect(start).toMatch(/\bvar\ssharedScratch=/);
+  });
+
+  test('is ASCII, which V8 keeps with one byte per character', () => {
+    const files = readdirSync(join(ROOT, 'bundle')).filter((file) => file.endsWith('.js'));
+    expect(files.length).toBeGreaterThan(0);
+    expect(files.filter((file) => !isAscii(readFileSync(join(ROOT, 'bundle', file))))).toEqual([]);
   });
 
   describe('imports only what Node has and', () => {
@@ -91,13 +98,13 @@ describe('bundle/', () => {
     };
 
     test('packages that are installed with it, at the start', () => {
-      const names = named(/^import .*from "([^".][^"]*)"/gm);
+      const names = named(/\bimport\b[^;"]*from\s*"([^".][^"]*)"/g);
       expect(names).toContain('lmdb');
       expect(names.filter((name) => !installed.includes(name))).toEqual([]);
     });
 
     test('those and the client of memcached, which comes with a clone, when they are wanted', () => {
-      const names = named(/\bimport\("([^".][^"]*)"/g).filter((name) => !installed.includes(name));
+      const names = named(/\bimport\(\s*"([^".][^"]*)"/g).filter((name) => !installed.includes(name));
       expect(names).toEqual(['memjs']);
       expect(Object.keys(devDependencies)).toEqual(expect.arrayContaining(names));
     });
