@@ -39,8 +39,6 @@ VOLUME /data
 # A node that refills or waits for others answers 503 here, and is not to be killed for it: nothing restarts on "unhealthy" by itself.
 HEALTHCHECK --interval=5s --timeout=3s --start-period=30s --retries=3 \
     CMD ["node", "-e", "const way = process.env.DCACHE_TLS_CERT ? 'https' : 'http'; require(way).get(way + '://127.0.0.1:7401/healthz', { rejectUnauthorized: false }, (answer) => process.exit(answer.statusCode === 200 ? 0 : 1)).on('error', () => process.exit(1))"]
-# Large pages for large memory: refills are faster. What is free goes back to the system: a node takes 60 MiB less.
-ENV GLIBC_TUNABLES=glibc.malloc.hugetlb=1:glibc.malloc.arena_max=2:glibc.malloc.mmap_threshold=131072:glibc.malloc.trim_threshold=131072
 STOPSIGNAL SIGTERM
 ENTRYPOINT ["tini", "--", "node", "/app/bin/dcache"]
 CMD ["node", "start"]

@@ -10,6 +10,8 @@ import { runtimePackages } from './runtime-packages.mjs';
 const USED = /\.(?:[cm]?js|json|node)$|\/(?:LICEN[CS]E|NOTICE)[^/]*$/i;
 /** Sources of native parts, and what only tests and bundlers read. */
 const UNUSED = /\/(?:dependencies|src|test|tests|benchmark|bench|examples?)\/|\.config\.js$|\.min\.js$/;
+/** The entry point of koffi lies among its sources. */
+const USED_SOURCES = /^\/src\/koffi\/.*\.cjs$/;
 
 /**
  * @param {string} arch
@@ -23,7 +25,7 @@ export function packProgram(arch, folders, version) {
   ].map((path) => ({ path, from: join(ROOT, path) }));
   const ofPackages = runtimePackages(arch).flatMap(({ path }) =>
     filesOf(folders.get(path) ?? join(ROOT, path))
-      .filter((file) => USED.test(file.path) && !UNUSED.test(file.path))
+      .filter((file) => USED_SOURCES.test(file.path) || (USED.test(file.path) && !UNUSED.test(file.path)))
       .map((file) => ({ path: `${path}${file.path}`, from: file.from })),
   );
   const files = [...own, ...ofPackages].map(({ path, from }) => ({ path, content: readFileSync(from) }));

@@ -433,7 +433,7 @@ export class ShardStore implements DataPlane, DataLinkHandler {
     const { codec, pool } = this.parts.openCoding(k, m);
     this.checkpoints?.takeSetting();
     const shape = { k, m, layout: this.parts.layout ?? STANDARD_LAYOUT, places: placesOf(this.map, self.nodeId) };
-    const memory = new NodeMemory(this.inheritance.pool, memoryRules, shape);
+    const memory = new NodeMemory(this.inheritance.pool, memoryRules, shape, this.parts.buffers);
     this.memory = memory;
     const backlogBytes = (to: NodeId): number => this.links?.backlogBytes(to) ?? 0;
     const pace = new TransferPace({ bytesPerSecond: this.parts.recoveryRate, backlogBytes });

@@ -9,19 +9,6 @@ import { fileURLToPath } from 'node:url';
 import { EXIT_RESTART } from '../base/errors.js';
 
 const DCACHE = fileURLToPath(new URL('../../bin/dcache', import.meta.url));
-/**
- * For the C library, which reads it when a process starts. Large pages for large memory, from glibc 2.35 on: a node that is refilled writes to hundreds of
- * fresh MiB within seconds, and to fault pages of 4 KiB in takes it longer than to fill them. And buffers go back to the system when they are free: by
- * itself it keeps them in heaps, one for each thread, whose holes were 60 MiB in a node that had been full for some minutes, and grew.
- */
-export const ALLOCATOR = {
-  GLIBC_TUNABLES: [
-    'glibc.malloc.hugetlb=1',
-    'glibc.malloc.arena_max=2',
-    'glibc.malloc.mmap_threshold=131072',
-    'glibc.malloc.trim_threshold=131072',
-  ].join(':'),
-};
 
 /** Settings of one node, as the Docker image has them for its own: with them all nodes would be at the same place. */
 const OF_ONE_NODE = [
@@ -104,7 +91,7 @@ export class SupervisedNode {
       // Ctrl-C reaches the whole terminal group; the nodes are told to stop by this process, in its own time.
       detached: true,
       // "1", and not "true": the program may have been replaced by one of an earlier release.
-      env: { ...ALLOCATOR, ...sharedEnvironment(process.env), DCACHE_SUPERVISED: '1' },
+      env: { ...sharedEnvironment(process.env), DCACHE_SUPERVISED: '1' },
     });
     closeSync(log);
     child.once('exit', (code, signal) => {

@@ -15,6 +15,7 @@ import { SnapshotFolder, snapshotFolder } from '../disk/snapshot-folder.js';
 import { DcacheError } from '../base/errors.js';
 import type { LogLevel } from '../base/log.js';
 import { openControlLog } from './control-log.js';
+import { collectWhenIdle } from './process-memory.js';
 import { pulseReader } from './pulse.js';
 import { ConnectionLimit } from '../security/connection-limits.js';
 
@@ -81,6 +82,7 @@ async function createControlActor(
     throw error;
   }
   hangUp = () => server.hangUp();
+  const stopCollecting = collectWhenIdle();
   const actor = new ControlActor(
     control,
     {
@@ -94,6 +96,7 @@ async function createControlActor(
       publishLease: leasePublisher(options.lease),
       newClusterId: () => randomBytes(16).toString('hex'),
       close: async () => {
+        stopCollecting();
         transport.close();
         await server.close();
         security.close();

@@ -66,6 +66,7 @@ export class EccPlane implements NodePlane {
     this.persistence = new Persistence({
       self: this.self,
       dataFolder: config.dataFolder,
+      pool: parts.memory.pool,
       // A derived limit rises to what is read, and says nothing about how much disk space the node will need.
       maxBytes: config.memoryRules instanceof DerivedMemoryRules ? Infinity : config.memoryRules.maxBytes,
       logger: logger.child('values'),
@@ -89,6 +90,7 @@ export class EccPlane implements NodePlane {
         persist,
       },
       inheritance: this.persistence.inheritance,
+      buffers: parts.memory.buffers,
       self: this.self,
       scheduler: eventLoopScheduler,
       wallMs: Date.now,
@@ -133,6 +135,7 @@ export class EccPlane implements NodePlane {
       self: this.linkSelf,
       clusterVersion: () => this.store.currentView?.clusterVersion ?? 0,
       handler: this.store,
+      buffers: this.parts.memory.buffers,
       onForwarding: (connection, from) =>
         service.access.believesNodes || protectsNodes(config.security)
           ? forwardingServer.take(connection, { name: from.nodeId, visitor: NODE_VISITOR, forwards: true })

@@ -13,6 +13,7 @@ import type { ScriptEngine } from '../store/scripts.js';
 import type { KeyWatch } from '../store/watch/key-watch.js';
 import type { NodeConfig } from './config.js';
 import type { Persistence } from './persistence.js';
+import type { ProcessMemory } from './process-memory.js';
 
 export interface NodePlane {
   /** Requests and events go straight to it. */
@@ -44,6 +45,7 @@ export interface NodePlaneParts {
   readonly security: Security;
   readonly scripts: ScriptEngine;
   readonly watch: KeyWatch;
+  readonly memory: Pick<ProcessMemory, 'pool' | 'buffers'>;
   /** The lease that the control thread publishes (actors/control/lease-memory.ts). */
   readonly lease: SharedArrayBuffer;
   /** Undefined until the control thread is up. */

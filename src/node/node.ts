@@ -53,6 +53,7 @@ import { LogHealth } from './log-health.js';
 import type { NodePlane, NodePlaneParts } from './node-plane.js';
 import { Overviews } from './overviews.js';
 import { KnownStarts } from './known-starts.js';
+import { openProcessMemory, type ProcessMemory } from './process-memory.js';
 import { beatMs, newPulseMemory, pulseWriter } from './pulse.js';
 import { RaftPlane } from './raft-plane.js';
 import { describeNode, redisAddressOf, servesUsersOnly } from './redis-node.js';
@@ -105,6 +106,7 @@ export class Node {
     refused: this.metrics.counter('raftProposals', { result: 'refused' }),
   };
   private readonly commitGauge: CommitGauge;
+  private readonly memory: ProcessMemory;
   private readonly plane: NodePlane;
   /** Of the plane. */
   private readonly store: DataPlane;
@@ -150,6 +152,7 @@ export class Node {
       onRefused: (reason) => this.metrics.counter('refusedConnections', { reason }).add(),
       clusterVersion: () => this.view?.clusterVersion ?? 0,
     });
+    this.memory = openProcessMemory(logger.child('memory'));
     const watch = new KeyWatch();
     this.scripts = new NodeScripts(logger.child('scripts'), watch);
     this.scripts.engine.clusterVersion = () => this.view?.clusterVersion ?? 0;
@@ -162,6 +165,7 @@ export class Node {
       security: this.security,
       scripts: this.scripts.engine,
       watch,
+      memory: this.memory,
       control: () => this.control?.ref,
       submit: (requests, onTaken) => this.control?.tell('submit', forAnotherThread(requests), onTaken),
       report: (report) => this.control?.tell('report', report),
@@ -325,6 +329,7 @@ export class Node {
       onMeasured: () => {
         beat();
         this.logHealth.check();
+        this.memory.maybeRelease();
       },
     });
     const options: ControlThreadOptions = {

@@ -1,7 +1,8 @@
 /** What a node of ecc mode does with its disk: reads its values when it starts, writes those that no journal has when it is stopped, and between knows whether they fit. */
 import type { Checkpoints } from '../actors/ecc/disk/checkpoints.js';
 import { DISK_RULES } from '../actors/ecc/disk/value-disk.js';
-import { Inheritance } from '../actors/ecc/inheritance.js';
+import type { SlabPool } from '../store/slab-pool.js';
+import { Inheritance, type InheritanceListener } from '../actors/ecc/inheritance.js';
 import { isMediaError, ValueFolder } from '../disk/value-folder.js';
 import { presentBytes, presentTime } from '../base/amounts.js';
 import { MalformedBytes } from '../base/byte-reader.js';
@@ -28,6 +29,8 @@ export interface PersistenceParts extends Pick<CopyKeeperDeps, 'isClusterServing
   /** The memory cap; Infinity: there is none. */
   readonly maxBytes: number;
   readonly logger: Logger;
+  /** Images are read into it. */
+  readonly pool?: SlabPool;
   /** As it is now. */
   readonly persist: () => Persist;
   readonly heldBytes: () => number;
@@ -56,10 +59,11 @@ export class Persistence {
     this.parts = parts;
     this.folder = new ValueFolder(parts.dataFolder);
     this.copies = new CopyKeeper({ ...parts, values: this.folder });
-    this.inheritance = new Inheritance(parts.self, {
+    const listener: InheritanceListener = {
       onSpent: (group) => this.remove(group),
       onIrreplaceable: (reason) => this.copies.keep(reason),
-    });
+    };
+    this.inheritance = new Inheritance(parts.self, listener, parts.pool);
   }
 
   get report(): PersistenceReport {

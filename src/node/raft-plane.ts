@@ -38,6 +38,7 @@ export class RaftPlane implements NodePlane, DataPlane {
     security,
     scripts,
     watch,
+    memory,
     onFailure,
   }: NodePlaneParts) {
     this.forwarder = new LinkForwarder({
@@ -57,7 +58,7 @@ export class RaftPlane implements NodePlane, DataPlane {
     });
     this.compression = compression;
     const news = new KeyNews(watch);
-    const store: SegmentKvStore = new SegmentKvStore({ packer: compression.packer, news });
+    const store: SegmentKvStore = new SegmentKvStore({ packer: compression.packer, news, pool: memory.pool });
     this.kvStore = store;
     const stateMachine = new StateMachine(store);
     this.router = new Router({

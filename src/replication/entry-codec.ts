@@ -16,9 +16,9 @@
  * Superseded and removed records come with tag and size, because a member that has folded a segment cannot read them there.
  * `adopted` and the fragments' version are for taking an entry back (recorded-store.ts) only.
  */
+import { type BufferPool, withoutRecycling } from '../base/buffer-pool.js';
 import { ByteReader, MalformedBytes } from '../base/byte-reader.js';
 import { ByteWriter } from '../base/byte-writer.js';
-import { ByteSlab } from '../base/bytes.js';
 import { DATABASES, type MarkedCounts, NONE_MARKED } from '../store/databases.js';
 import { type Location, type SegmentLayout, UNIT_BYTES } from '../store/layout.js';
 import type { RemoveReason } from '../store/location-commands.js';
@@ -133,7 +133,11 @@ function readMarked(reader: ByteReader): MarkedCounts {
 export class EntryWriter implements EntryVisitor {
   private readonly writer = new ByteWriter(4096);
   private readonly header = new ByteWriter(32);
-  private readonly slab = new ByteSlab();
+  private readonly buffers: BufferPool;
+
+  constructor(buffers = withoutRecycling()) {
+    this.buffers = buffers;
+  }
 
   /** Bytes of the commands so far. */
   get length(): number {
@@ -176,7 +180,7 @@ export class EntryWriter implements EntryVisitor {
   /** The entry, which is the caller's; the writer is empty afterwards. */
   finish(header: EntryHeader): Uint8Array {
     const { length } = writeHeader(this.header, header);
-    const entry = this.header.moveTo(this.slab.take(length + this.writer.length), 0);
+    const entry = this.header.moveTo(this.buffers.take(length + this.writer.length), 0);
     return this.writer.moveTo(entry, length);
   }
 

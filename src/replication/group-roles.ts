@@ -388,7 +388,8 @@ export class GroupRoles {
 
   private newLog(index: number, epoch: number): PartitionLog {
     const { memory, layout = STANDARD_LAYOUT } = this.parts;
-    return new PartitionLog(index, epoch, memory.isLimited ? (bytes) => costOfEntry(bytes, layout) : undefined);
+    const costOf = memory.isLimited ? (bytes: Uint8Array): number => costOfEntry(bytes, layout) : undefined;
+    return new PartitionLog(index, epoch, costOf, memory.entryBuffers);
   }
 
   private keptAt(position: number): ReusableSegments {

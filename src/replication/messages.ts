@@ -201,14 +201,13 @@ export function isBulk(message: DataMessage): message is BulkMessage {
   return message.type === 'transfer-segment' || message.type === 'shard-reply';
 }
 
-/** Whether whoever has handled the message may still have bytes of it: entries lie in logs. */
+/** Whether the handler of the message may keep views of its bytes. A receiver copies the entries of an Append into its log. */
 export function isKept(message: DataMessage): boolean {
   switch (message.type) {
-    case 'append':
-      return message.entries.length > 0;
     case 'transfer-begin':
     case 'transfer-facts':
       return true;
+    case 'append':
     case 'append-reply':
     case 'transfer-kept':
     case 'transfer-segment':

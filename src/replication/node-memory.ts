@@ -10,6 +10,7 @@
  * so that what they set off always fits; the reserve is for what frees memory (memory-reserve.ts), and is never granted.
  * What the pool keeps idle is not held by anybody: it was in use before, within the cap, and is taken first (store/slab-pool.ts).
  */
+import { type BufferPool, withoutRecycling } from '../base/buffer-pool.js';
 import { LIMITS } from '../base/limits.js';
 import type { Places } from '../cluster/places.js';
 import type { SlabPool } from '../store/slab-pool.js';
@@ -72,6 +73,8 @@ function shareOf({ maxBytes }: MemoryRules, shape: NodeShape): Share {
 
 export class NodeMemory {
   readonly pool: SlabPool;
+  /** The bytes of log entries come from it. */
+  readonly entryBuffers: BufferPool;
   readonly rules: MemoryRules;
   readonly isLimited: boolean;
   private shape: NodeShape;
@@ -86,8 +89,9 @@ export class NodeMemory {
   /** With `lru`: when that was last used which this node ends now, on the clock of the pool. 0: it ends nothing by that. */
   evictedAt = 0;
 
-  constructor(pool: SlabPool, rules: MemoryRules, shape: NodeShape) {
+  constructor(pool: SlabPool, rules: MemoryRules, shape: NodeShape, entryBuffers = withoutRecycling()) {
     this.pool = pool;
+    this.entryBuffers = entryBuffers;
     this.rules = rules;
     this.isLimited = rules.maxBytes !== Infinity;
     this.shape = shape;

@@ -3,6 +3,7 @@
  * applied and dropped; the index and epoch at which the log was cut are remembered, for the comparison with an Append's.
  */
 import { assert } from '../base/assert.js';
+import { type BufferPool, withoutRecycling } from '../base/buffer-pool.js';
 import { LOG_ENTRY_BYTES } from './entry-codec.js';
 import type { LogEntry } from './messages.js';
 
@@ -11,7 +12,7 @@ const MAX_DROPPED = 1024;
 
 /** Writes the entries of one log to the disk. */
 export interface LogJournal {
-  /** In place of that index and all behind it. */
+  /** In place of that index and all behind it. The bytes are borrowed for the call. */
   onEntry(entry: LogEntry): void;
   /** At most the last index of the log. */
   readonly flushedIndex: number;
@@ -39,13 +40,16 @@ export class PartitionLog {
   private dropped = 0;
   private base: number;
   private baseEpoch: number;
+  /** Entries are allocated from it and go back to it when they are dropped, so readers only borrow their bytes. */
+  readonly buffers: BufferPool;
   private readonly costOf: ((bytes: Uint8Array) => number) | undefined;
 
   /**
    * An empty log after the entry at `index`, which was appended in `epoch`; 0 and 0: from the beginning.
    * @param costOf what an entry costs (entry-codec.ts), where memory is counted.
    */
-  constructor(index = 0, epoch = 0, costOf?: (bytes: Uint8Array) => number) {
+  constructor(index = 0, epoch = 0, costOf?: (bytes: Uint8Array) => number, buffers = withoutRecycling()) {
+    this.buffers = buffers;
     this.base = this.lastIndex = index;
     this.baseEpoch = epoch;
     this.costOf = costOf;
@@ -118,6 +122,11 @@ export class PartitionLog {
     }
   }
 
+  /** Appends copies of entries whose bytes are borrowed. */
+  appendCopies(entries: readonly LogEntry[]): void {
+    this.append(entries.map(({ index, epoch, bytes }) => ({ index, epoch, bytes: this.buffers.copy(bytes) })));
+  }
+
   /** Drops the entries from `index` on, which is above what was dropped. */
   truncateFrom(index: number): void {
     assert(index > this.base, 'only what is held is truncated');
@@ -151,6 +160,7 @@ export class PartitionLog {
     while (this.base < end) {
       const entry = this.entries[this.dropped];
       this.baseEpoch = entry?.epoch ?? 0;
+      if (entry !== undefined) this.buffers.giveBack(entry.bytes);
       this.baseEnd = this.ends[this.dropped] ?? this.baseEnd;
       this.baseCost = this.costs[this.dropped] ?? this.baseCost;
       this.entries[this.dropped] = undefined;

@@ -5,6 +5,7 @@
  * except at a primary that has taken over: there it is the state at log.lastIndex, and appliedIndex is the commit index.
  */
 import { assert } from '../base/assert.js';
+import { copyBytes } from '../base/bytes.js';
 import { type Location, segmentOf } from '../store/layout.js';
 import type { PartitionStore } from '../store/partition-store.js';
 import { RecordRefs } from '../store/record.js';
@@ -25,7 +26,9 @@ export interface PartitionState {
 
 /** Of one whose store is the state at `appliedIndex`. */
 export function imageOfState(position: number, { store, log, appliedIndex, header }: PartitionState): PartitionImage {
-  const entries = log.slice(appliedIndex + 1, log.lastIndex, Infinity);
+  const borrowed = log.slice(appliedIndex + 1, log.lastIndex, Infinity);
+  // The log may recycle the buffers of these entries before the image has been written.
+  const entries = borrowed.map((entry) => ({ ...entry, bytes: copyBytes(entry.bytes) }));
   return { position, store, appliedIndex, appliedEpoch: log.epochAt(appliedIndex) ?? 0, header, entries };
 }
 

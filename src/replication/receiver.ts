@@ -382,14 +382,14 @@ function isMatched({ log, appliedIndex }: PartitionState, { prevIndex, prevEpoch
 
 /** Takes what is new, and drops an uncommitted suffix that differs. */
 function takeEntries(log: PartitionLog, { entries }: Append, appliedIndex: number): void {
-  if (entries[0]?.index === log.lastIndex + 1) return log.append(entries);
+  if (entries[0]?.index === log.lastIndex + 1) return log.appendCopies(entries);
   for (const [i, entry] of entries.entries()) {
     if (entry.index <= appliedIndex) continue;
     if (entry.index <= log.lastIndex) {
       if (log.epochAt(entry.index) === entry.epoch) continue;
       log.truncateFrom(entry.index);
     }
-    log.append(entries.slice(i));
+    log.appendCopies(entries.slice(i));
     return;
   }
 }

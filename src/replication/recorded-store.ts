@@ -3,6 +3,7 @@
  * What is not committed can be taken back.
  */
 import { assert } from '../base/assert.js';
+import type { BufferPool } from '../base/buffer-pool.js';
 import { LIMITS } from '../base/limits.js';
 import { ValuePacker } from '../compression/value-packer.js';
 import { decodeHeadValue } from '../store/fragments.js';
@@ -41,7 +42,7 @@ export class RecordedStore {
     const { store, header } = state;
     this.state = state;
     store.checksBytes = true;
-    this.recorder = new EntryRecorder(store, () => this.header());
+    this.recorder = new EntryRecorder(store, () => this.header(), LIMITS.maxEntryBytes, state.log.buffers);
     this.segments = new SegmentStore({
       hash: store.hash,
       partition: store,
@@ -103,7 +104,7 @@ export class EntryRecorder implements LocationCommands {
   private readonly store: PartitionStore;
   private readonly headerNow: () => EntryHeader;
   private readonly maxBytes: number;
-  private readonly writer = new EntryWriter();
+  private readonly writer: EntryWriter;
   private readonly adopted = new RecordRefs();
   private readonly record = new RecordView();
   private pieces: Uint8Array[] = [];
@@ -120,7 +121,13 @@ export class EntryRecorder implements LocationCommands {
    * @param headerNow the counters of the store that decides; asked for at each cut, so that each entry's are exact.
    * @param maxBytes for tests.
    */
-  constructor(store: PartitionStore, headerNow: () => EntryHeader, maxBytes: number = LIMITS.maxEntryBytes) {
+  constructor(
+    store: PartitionStore,
+    headerNow: () => EntryHeader,
+    maxBytes: number = LIMITS.maxEntryBytes,
+    buffers?: BufferPool,
+  ) {
+    this.writer = new EntryWriter(buffers);
     this.store = store;
     this.headerNow = headerNow;
     this.maxBytes = maxBytes;

@@ -39,6 +39,7 @@ export interface SegmentKvStoreOptions {
   /** Knows with what values are packed. */
   readonly packer?: ValuePacker;
   readonly news?: KeyNews;
+  readonly pool?: SlabPool;
 }
 
 /** Work on expired values, cleaning and a lowered cap that each call of `advanceTime` may do: a pause of about a millisecond. */
@@ -49,7 +50,7 @@ const UNFOUNDED: HashSeed = { low: 0, high: 0 };
 
 export class SegmentKvStore implements KvStore {
   private readonly options: SegmentKvStoreOptions;
-  private readonly pool = new SlabPool();
+  private readonly pool: SlabPool;
   private seed = UNFOUNDED;
   private founded = false;
   private segments: SegmentStore;
@@ -68,6 +69,7 @@ export class SegmentKvStore implements KvStore {
 
   constructor(options: SegmentKvStoreOptions = {}) {
     this.options = options;
+    this.pool = options.pool ?? new SlabPool();
     this.packing = new LoggedPacking(options.packer);
     this.segments = this.newStore(UNFOUNDED);
   }

@@ -113,7 +113,9 @@ export class Segment {
   reserve(length: number): void {
     assert(length <= this.sizeBytes, 'a segment does not grow past its size');
     if (length <= this.bytes.length) return;
-    this.moveTo(this.pool.allocate(this.blockBytesFor(length)));
+    const block = this.pool.allocate(this.blockBytesFor(length));
+    this.moveTo(block);
+    this.pool.setFilling(block, this);
   }
 
   /** Takes memory for `bytes`, which are all that a segment without any is to hold, and copies them. */
@@ -144,6 +146,7 @@ export class Segment {
     let needed = PAGE_BYTES;
     while (needed < this.length) needed *= 2;
     if (needed < this.bytes.length) this.moveTo(this.pool.allocate(needed));
+    else if (this.block !== undefined) this.pool.setFilling(this.block, undefined);
   }
 
   /** Gives the memory back. Live bits stay: the records are live though their bytes are elsewhere. */

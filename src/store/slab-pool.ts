@@ -1,15 +1,15 @@
 /**
- * The memory under segments: blocks of 4 KiB to 256 KiB carved from SharedArrayBuffers, so that codec workers can work on
- * them in place. JavaScript can give no part of a SharedArrayBuffer back, and a whole one only once every thread that has seen it has
- * collected its garbage, which nothing makes it do soon; and the C library would mix them with everything else in its heap, whose holes
- * fit nothing. So a slab is a *reservation*: address space, so large that it is mapped by itself, to which the system gives
- * memory page by page as it is touched. What comes free is handed out again before anything untouched is: the pool takes from
- * the machine the most that was ever in use at once, and gives a slab back when it is empty and the others have room. The first slabs of
- * a pool are smaller, since a reservation counts where the system does not overcommit memory; they are kept, so that they leave no holes.
+ * The memory under segments: blocks of 4 KiB to 256 KiB carved from SharedArrayBuffers, so that codec workers can work on them in place.
  *
- * A slab is cut in regions of the largest block; a region is whole, or cut in pages and handed out as aligned runs of a
- * power of two (a buddy system of one region), lowest first. One pool may serve several stores of a node. Placement here is a local
- * accident and decides nothing that replicas must agree on.
+ * A slab is a reservation of address space, large enough for the C library to map it separately. The operating system backs it page by
+ * page as it is touched. Freed regions are reused before untouched ones, and `releaseIdle` returns those that stay unused. JavaScript has
+ * no call for that, so it needs a {@link SlabPages}. Without one the pool keeps its high-water mark, except for slabs that become empty:
+ * these are dropped, and freed once every thread that has seen them has collected its garbage. The first slabs of a pool are smaller,
+ * since a reservation counts where the system does not overcommit memory.
+ *
+ * A slab is cut into regions of the largest block size. A region is used whole, or cut into pages and handed out as aligned runs of a
+ * power of two (a buddy system of one region), lowest first. One pool may serve several stores of a node. Placement within the pool is
+ * local, and decides nothing that replicas must agree on.
  */
 import { assert } from '../base/assert.js';
 import { PAGE_BYTES } from './layout.js';
@@ -24,13 +24,25 @@ const FIRST_SLAB_BYTES = 1024 * 1024;
 const KEPT_IDLE_SHARE = 1 / 16;
 const LEAST_KEPT_IDLE_BYTES = 4 * REGION_BYTES;
 
+/** The operating system's control over the physical pages of slabs. */
+export interface SlabPages {
+  /** Announces a slab of the full size that has not been touched yet. */
+  onReserved(slab: SharedArrayBuffer): void;
+  /** Frees the physical pages that lie wholly within the range. Each of them then reads as it was, or as zeros. */
+  release(slab: SharedArrayBuffer, startByte: number, endByte: number): void;
+}
+
 interface Slab {
   readonly buffer: SharedArrayBuffer;
   readonly regionCount: number;
-  /** By region: bytes from its beginning that have ever been handed out, and so have memory. */
+  /** By region: bytes from its beginning that have been handed out since it was last released, and so are resident. */
   readonly touchedBytes: Uint32Array;
-  /** Regions of which nothing is handed out, though something was: they are taken before untouched ones. */
+  /** A stack of resident regions of which nothing is handed out. They are taken first. */
   readonly idleRegions: number[];
+  /** So many regions at the bottom of that stack have been idle since the last `releaseIdle`. */
+  staleCount: number;
+  /** Free regions whose pages have been returned to the operating system. */
+  readonly releasedRegions: number[];
   /** Regions below have been taken at some time; the others are untouched. */
   nextRegion: number;
 }
@@ -66,11 +78,18 @@ export function clearBlock({ bytes }: Block, fromByte = 0): void {
   new Float64Array(bytes.buffer, bytes.byteOffset, bytes.length / 8).fill(0, fromByte >>> 3);
 }
 
+/** The owner of a block that is filled from its beginning. The bytes from `length` on are zeros. */
+export interface Filling {
+  readonly length: number;
+}
+
 export class SlabPool {
   /** Counts the segments that stores have opened in it: the clock by which they say what is cold (`Segment.usedAt`). */
   openings = 0;
+  private readonly pages: SlabPages | undefined;
   private slabs: Slab[] = [];
   private cutRegions: CutRegion[] = [];
+  private readonly fillings = new Map<Block, Filling>();
   private touchedBytesTotal = 0;
   private blockBytesTotal = 0;
   private reservedBytes = 0;
@@ -78,7 +97,11 @@ export class SlabPool {
   /** Touched, of regions of which nothing is handed out. */
   private idleBytes = 0;
 
-  /** What the pool has taken from the system: every page that was ever handed out, of slabs that are still here. */
+  constructor(pages?: SlabPages) {
+    this.pages = pages;
+  }
+
+  /** The resident size of the pool: every page that has been handed out and not been released since. */
   get slabBytes(): number {
     return this.touchedBytesTotal;
   }
@@ -123,6 +146,7 @@ export class SlabPool {
     assert(!block.freed, 'a block is freed once');
     block.freed = true;
     block.loan?.detach();
+    this.fillings.delete(block);
     if (block.pins === 0) this.takeBack(block);
     else this.lingeringBytesTotal += block.bytes.length;
   }
@@ -140,6 +164,58 @@ export class SlabPool {
     this.takeBack(block);
   }
 
+  /**
+   * Returns up to `maxBytes` of the regions that have been idle since the previous call to the operating system. The interval between
+   * calls is therefore the time for which a freed region can be reused without page faults.
+   */
+  releaseIdle(maxBytes: number): void {
+    const { pages } = this;
+    if (pages === undefined) return;
+    let regionsLeft = Math.floor(maxBytes / REGION_BYTES);
+    for (const slab of this.slabs) {
+      const stale = slab.idleRegions.splice(0, Math.min(slab.staleCount, regionsLeft));
+      regionsLeft -= stale.length;
+      slab.staleCount = slab.idleRegions.length;
+      for (const region of stale) this.releaseRegion(pages, slab, region);
+    }
+  }
+
+  /** Lets `releaseSlack` return the part of the block that `filling` has not reached. Undefined withdraws that. */
+  setFilling(block: Block, filling: Filling | undefined): void {
+    if (filling === undefined) this.fillings.delete(block);
+    else this.fillings.set(block, filling);
+  }
+
+  /**
+   * Returns the pages that are set aside for the next writes: the rest of blocks that are being filled, of cut regions, and of the last
+   * huge page. They stay accounted for, and writes fault them in again, so this is for a node that is idle.
+   */
+  releaseSlack(): void {
+    const { pages } = this;
+    if (pages === undefined) return;
+    for (const [{ slab, bytes }, { length }] of this.fillings) {
+      pages.release(slab.buffer, bytes.byteOffset + length, bytes.byteOffset + bytes.length);
+    }
+    for (const { slab, region, used } of this.cutRegions) {
+      const byteAt = (page: number): number => region * REGION_BYTES + page * PAGE_BYTES;
+      for (const [first, end] of freeRuns(used)) pages.release(slab.buffer, byteAt(first), byteAt(end));
+    }
+    const newest = this.slabs.at(-1);
+    if (newest !== undefined) pages.release(newest.buffer, newest.nextRegion * REGION_BYTES, newest.buffer.byteLength);
+  }
+
+  private releaseRegion(pages: SlabPages, slab: Slab, region: number): void {
+    const { touchedBytes } = slab;
+    this.idleBytes -= touchedBytes[region] ?? 0;
+    this.touchedBytesTotal -= touchedBytes[region] ?? 0;
+    touchedBytes[region] = 0;
+    slab.releasedRegions.push(region);
+    // A slab need not begin at a page boundary. A page that two regions share is freed with the second of them.
+    const first = touchedBytes[region - 1] === 0 ? region - 1 : region;
+    const last = touchedBytes[region + 1] === 0 ? region + 1 : region;
+    pages.release(slab.buffer, first * REGION_BYTES, (last + 1) * REGION_BYTES);
+  }
+
   private takeBack(block: Block): void {
     this.blockBytesTotal -= block.bytes.length;
     if (block.bytes.length < REGION_BYTES) {
@@ -154,15 +230,20 @@ export class SlabPool {
     const { slab, region } = block;
     slab.idleRegions.push(region);
     this.idleBytes += slab.touchedBytes[region] ?? 0;
-    if (slab.idleRegions.length === slab.nextRegion) this.maybeDrop(slab);
+    if (this.pages === undefined && slab.idleRegions.length === slab.nextRegion) this.maybeDrop(slab);
   }
 
   private takeRegion(): { slab: Slab; region: number } {
     for (const slab of this.slabs) {
       const region = slab.idleRegions.pop();
       if (region === undefined) continue;
+      slab.staleCount = Math.min(slab.staleCount, slab.idleRegions.length);
       this.idleBytes -= slab.touchedBytes[region] ?? 0;
       return { slab, region };
+    }
+    for (const slab of this.slabs) {
+      const region = slab.releasedRegions.pop();
+      if (region !== undefined) return { slab, region };
     }
     const slab = this.slabs.find(({ nextRegion, regionCount }) => nextRegion < regionCount) ?? this.addSlab();
     return { slab, region: slab.nextRegion++ };
@@ -176,8 +257,11 @@ export class SlabPool {
       regionCount,
       touchedBytes: new Uint32Array(regionCount),
       idleRegions: [],
+      staleCount: 0,
+      releasedRegions: [],
       nextRegion: 0,
     };
+    if (isLarge(slab)) this.pages?.onReserved(slab.buffer);
     this.slabs.push(slab);
     this.reservedBytes += bytes;
     return slab;
@@ -233,6 +317,16 @@ function findRun(used: Uint8Array, pages: number): number {
     if (page === first + pages) return first;
   }
   return -1;
+}
+
+/** The first page and the end of each run of free pages. */
+function* freeRuns(used: Uint8Array): Generator<readonly [number, number]> {
+  for (let first = used.indexOf(0); first >= 0;) {
+    const nextUsed = used.indexOf(1, first);
+    const end = nextUsed < 0 ? used.length : nextUsed;
+    yield [first, end];
+    first = used.indexOf(0, end);
+  }
 }
 
 /** Bytes of a block as they are now, for a reader that takes its time. Unlike a pin it holds no memory of the pool: they are copied when they have to change. */

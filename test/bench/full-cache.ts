@@ -8,7 +8,6 @@
  */
 import { parseArgs } from 'node:util';
 import { isMode } from '../../src/base/ids.js';
-import { ALLOCATOR } from '../../src/cli/supervised-node.js';
 import { parseBytes } from '../../src/node/option-checks.js';
 import { ProcessCluster } from '../support/process-cluster.js';
 import { FullCacheLoad } from './full-cache/load.js';
@@ -37,7 +36,6 @@ const minutes = Number(flags.minutes);
 if (!(minutes >= 1)) throw new RangeError(`--minutes is "${flags.minutes}"; it must be at least 1`);
 
 const cluster = new ProcessCluster({ mode, nodes: 3 });
-cluster.environmentOf = () => ALLOCATOR;
 await cluster.startAll({ 'max-memory': flags['max-memory'], eviction: 'lru' });
 const plans = [...cluster.plans.values()];
 const load = new FullCacheLoad(

@@ -76,7 +76,9 @@ test.skipIf(process.platform !== 'linux')(
     await until('the cluster misses a node', async () =>
       (await answer('cluster', 'status')).includes('1 more node may fail'),
     );
-    expect(await answer('doctor', '--json')).toContain('"check": "reed-solomon"');
+    const findings = await answer('doctor', '--json');
+    expect(findings).toContain('"check": "reed-solomon"');
+    expect(findings).toContain('nodes return free memory to the operating system');
     expect(await redis.get('fruit')).toBe('cherry');
     redis.disconnect();
     cluster.signal('SIGINT');

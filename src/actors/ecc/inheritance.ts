@@ -18,7 +18,7 @@ export interface InheritanceListener {
 
 export class Inheritance {
   /** Of the node: images are read into it, and stay where they are. */
-  readonly pool = new SlabPool();
+  readonly pool: SlabPool;
   private readonly self: GroupMember;
   private readonly listener: InheritanceListener | undefined;
   /** By group. */
@@ -28,7 +28,8 @@ export class Inheritance {
 
   private hasUnreadFiles = false;
 
-  constructor(self: GroupMember, listener?: InheritanceListener) {
+  constructor(self: GroupMember, listener?: InheritanceListener, pool = new SlabPool()) {
+    this.pool = pool;
     this.self = self;
     this.listener = listener;
   }

@@ -22,6 +22,7 @@ import type { Haste } from '../recovery/rebuild-scheduler.js';
 import type { RebuildPool } from '../recovery/segment-solver.js';
 import type { Scheduler } from '../runtime/scheduler.js';
 import type { DiskParts } from './disk/checkpoints.js';
+import type { BufferPool } from '../../base/buffer-pool.js';
 import type { Inheritance } from './inheritance.js';
 import type { newGroupReplica } from './replica.js';
 
@@ -39,8 +40,8 @@ export interface DataLinks {
   /** Whom to hear; others are dropped, and not spoken to any more. */
   setPeers(peers: readonly DataPeer[]): void;
   /**
-   * Sends with everything else of this turn. Dropped without a connection. Bytes in `message` must not change any more; those of a bulk message
-   * are borrowed until this returns.
+   * Sends with everything else of this turn. Dropped without a connection. Bytes in `message` must not change any more, but for two cases: those of a bulk
+   * message are borrowed until this returns, and entries until the link lets the node's buffer pool resume.
    */
   send(to: NodeId, message: DataMessage): void;
   /** Bytes handed over for `to` that its socket has not taken yet. */
@@ -52,8 +53,8 @@ export interface DataLinks {
 
 export interface DataLinkHandler {
   /**
-   * Messages that arrived together, in order, from the process life that the handshake has proven. Bytes of bulk messages are borrowed until this
-   * returns.
+   * Messages that arrived together, in order, from the process life that the handshake has proven. Their bytes are borrowed until this
+   * returns, unless `isKept` says otherwise.
    */
   onMessages(from: GroupMember, messages: readonly DataMessage[]): void;
   /** `peer` hears this node over a new connection; all that was sent over an earlier one may be lost. */
@@ -111,6 +112,8 @@ export interface ShardStoreParts extends ShardStoreEvents {
   readonly files: SnapshotFiles;
   /** What earlier lives have left on the disk; left out: nothing. */
   readonly inheritance?: Inheritance;
+  /** For log entries. The data links must use the same pool. By default nothing is recycled. */
+  readonly buffers?: BufferPool;
   /** Left out: nothing is written while the node runs. */
   readonly disk?: DiskParts;
   /** Most that this node sends to learners, bytes a second; Infinity: as fast as links take it. */

@@ -14,6 +14,7 @@ import { presentBytes } from '../../base/amounts.js';
 import { ok, problem, warning, type Finding } from './finding.js';
 import { derivedLimitBytes, mayExceed } from '../../node/memory-limit.js';
 import { planConnections } from '../../security/connection-limits.js';
+import { loadAllocator } from '../../system/allocator.js';
 import type { MachineLimits } from '../../system/machine-limits.js';
 
 const require = createRequire(import.meta.url);
@@ -53,7 +54,7 @@ export function checkLimits({ memoryBytes, openFiles }: MachineLimits): Finding[
 
 /** @param load loads a compiled addon by name; throws when it cannot be. */
 export function checkAddons(load: (name: string) => unknown = require): Finding[] {
-  return [checkLog(load), checkCodec(load)];
+  return [checkLog(load), checkCodec(load), checkAllocator(load)];
 }
 
 function checkLog(load: (name: string) => unknown): Finding {
@@ -72,6 +73,16 @@ function checkCodec(load: (name: string) => unknown): Finding {
     'reed-solomon',
     `plain TypeScript stands in for the addon and is slower: ${firstLine(addonProblem)}`,
     'npm rebuild @ronomon/reed-solomon (needs a C++ compiler and Python)',
+  );
+}
+
+function checkAllocator(load: (name: string) => unknown): Finding {
+  const { problem: reason } = loadAllocator(load);
+  if (reason === undefined) return ok('koffi', 'nodes return free memory to the operating system');
+  return warning(
+    'koffi',
+    `nodes keep the most memory that they have used, and cannot return it to the operating system: ${reason}`,
+    'on Linux or macOS, install dcache with its optional dependencies (npm install --include=optional)',
   );
 }
 

@@ -280,7 +280,7 @@ const NOTHING = new Uint8Array(0);
 /**
  * Puts frames together from what a socket reads, cut anywhere. Large payloads are read to where they stay, but for their beginnings; the
  * others are copied out of the memory that all reads share, many into one slab. What nobody looks at any more is used again: V8 collects
- * everything whenever buffers outside of its heap have grown by some megabytes (message-frames.ts).
+ * everything whenever buffers outside of its heap have grown by some megabytes (base/buffer-pool.ts).
  */
 export class FrameReader {
   /** Larger payloads are refused. May be changed between two pieces. */

@@ -9,6 +9,7 @@ import { parseAddress } from '../../base/address.js';
 import { assert } from '../../base/assert.js';
 import { DcacheError } from '../../base/errors.js';
 import type { Incarnation, NodeId } from '../../base/ids.js';
+import { BufferPool, USUAL_BUFFER_LIMITS } from '../../base/buffer-pool.js';
 import { LIMITS } from '../../base/limits.js';
 import { errorFields, type Logger } from '../../base/log.js';
 import type { Metrics } from '../../base/metrics.js';
@@ -34,7 +35,7 @@ import {
 } from './greeting.js';
 import { InboundLink, type LinkParts, type LinkTimings, type OnForwarding } from './inbound-link.js';
 import { LinkRecord } from './link-record.js';
-import { FrameBuffers, frameOf, framesOf, SMALLEST_REUSED_BYTES } from './message-frames.js';
+import { frameOf, framesOf } from './message-frames.js';
 
 /** More does not wait for the end of the turn: whoever hears takes a frame in one piece. */
 const GATHERED_BYTES = 128 * 1024;
@@ -49,6 +50,8 @@ export interface DataLinksOptions {
   readonly handler: DataLinkHandler;
   /** Called when another node wants to ask what its clients ask it; none may if left out. */
   readonly onForwarding?: OnForwarding;
+  /** The pool that the entries of the messages come from; one of its own if left out. */
+  readonly buffers?: BufferPool;
   readonly logger: Logger;
   readonly metrics: Metrics;
   readonly scheduler?: Scheduler;
@@ -172,7 +175,7 @@ export async function openDataLinks(options: DataLinksOptions): Promise<SocketDa
   const server = createServer();
   const { onForwarding, security = UNPROTECTED, clusterVersion = () => NEWEST_CLUSTER_VERSION } = options;
   const { dialer } = security;
-  const buffers = new FrameBuffers();
+  const { buffers = new BufferPool() } = options;
   const parts = { self, clusterVersion, handler, scheduler, timings, record, buffers, dialer, onForwarding };
   const links = new SocketDataLinks(server, parts, security.guardNodes({ protocols: [], refusal: '' }));
   await bind(server, listen);
@@ -262,7 +265,8 @@ class OutboundLink {
       this.transmit([message], sizeBytes);
       return;
     }
-    this.outbox.push(message);
+    // A log may drop an entry, and give its buffer back, before the outbox is encoded.
+    if (this.outbox.push(message) === 1) this.parts.buffers.pause();
     this.outboxBytes += sizeBytes;
     if (this.outboxBytes >= GATHERED_BYTES) this.flush();
     else if (this.outbox.length === 1) this.parts.scheduler.whenGathered(this.flush);
@@ -274,9 +278,11 @@ class OutboundLink {
 
   private readonly flush = (): void => {
     const { outbox, outboxBytes } = this;
+    if (outbox.length === 0) return;
     this.outbox = [];
     this.outboxBytes = 0;
-    if (outbox.length > 0) this.transmit(outbox, outboxBytes);
+    this.transmit(outbox, outboxBytes);
+    this.parts.buffers.resume();
   };
 
   private transmit(messages: readonly DataMessage[], sizeBytes: number): void {
@@ -284,7 +290,7 @@ class OutboundLink {
     const { buffers, record, clusterVersion } = this.parts;
     const framing = { buffers, joinsPartitions: clusterVersion() >= TURNS_CLUSTER_VERSION };
     record.sent.messages.add(messages.length);
-    if (sizeBytes < SMALLEST_REUSED_BYTES) {
+    if (sizeBytes < USUAL_BUFFER_LIMITS.smallestBytes) {
       const frame = frameOf(messages, sizeBytes, framing);
       record.sent.bytes.add(frame.length);
       return this.connection.send(frame);

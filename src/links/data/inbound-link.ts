@@ -9,12 +9,13 @@ import type { DataLinkHandler, DataPeer } from '../../actors/ecc/ports.js';
 import type { Scheduler } from '../../actors/runtime/scheduler.js';
 import { parseAddress, type Address } from '../../base/address.js';
 import { sameMember, type GroupMember } from '../../cluster/cluster-map.js';
+import type { BufferPool } from '../../base/buffer-pool.js';
 import { isKept, type DataMessage } from '../../replication/messages.js';
 import { lookupHost } from '../host-names.js';
 import type { Dialer } from '../../security/dialer.js';
 import { Connection, type ConnectionListener, type ConnectionTimings } from './connection.js';
 import { LinkFault, type Frame } from './frame.js';
-import { type FrameBuffers, MAX_PAYLOAD_BYTES, messagesIn } from './message-frames.js';
+import { MAX_PAYLOAD_BYTES, messagesIn } from './message-frames.js';
 import {
   greetingFrame,
   readGreeting,
@@ -40,7 +41,7 @@ export interface LinkParts {
   readonly scheduler: Scheduler;
   readonly timings: LinkTimings;
   readonly record: LinkRecord;
-  readonly buffers: FrameBuffers;
+  readonly buffers: BufferPool;
   readonly dialer: Dialer;
   /** Undefined where no forwarding links are taken. */
   readonly onForwarding: OnForwarding | undefined;

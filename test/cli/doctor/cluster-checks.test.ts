@@ -159,6 +159,7 @@ describe('this machine', () => {
     expect(checkAddons(missing)).toMatchObject([
       { check: 'lmdb', state: 'problem', fix: 'npm rebuild lmdb' },
       { check: 'reed-solomon', state: 'warning' },
+      { check: 'koffi', state: 'warning' },
     ]);
   });
 

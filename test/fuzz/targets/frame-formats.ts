@@ -25,7 +25,8 @@ import {
   type Question,
   questionsIn,
 } from '../../../src/links/pubsub/questions.js';
-import { FrameBuffers, framesOf, MAX_PAYLOAD_BYTES, messagesIn } from '../../../src/links/data/message-frames.js';
+import { withoutRecycling } from '../../../src/base/buffer-pool.js';
+import { framesOf, MAX_PAYLOAD_BYTES, messagesIn } from '../../../src/links/data/message-frames.js';
 import {
   answersIn,
   FrameWriter,
@@ -57,7 +58,7 @@ const someFrame = fc
   .chain((messages) =>
     fc
       .boolean()
-      .map((joinsPartitions) => concatBytes([...framesOf(messages, { buffers: new FrameBuffers(), joinsPartitions })])),
+      .map((joinsPartitions) => concatBytes([...framesOf(messages, { buffers: withoutRecycling(), joinsPartitions })])),
   );
 const someGreeting = fc
   .record({ self: fc.integer({ min: 1, max: 9 }), founded: fc.boolean(), k: fc.nat(20), m: fc.nat(10) })

@@ -43,6 +43,17 @@ test('messages arrive once and in order', async () => {
   expect(b.received[499]).toEqual(append(500));
 });
 
+test('an entry arrives intact although its log has given its buffer back before the link has sent it', async () => {
+  const { a, b } = await linkedPair();
+  const bytes = a.buffers.take(5_000).fill(7);
+  a.links.send(b.self.nodeId, append(1, bytes));
+  a.buffers.giveBack(bytes);
+  expect(a.buffers.idleBytes).toBe(0);
+  await waitFor('it has arrived', () => b.received.length > 0);
+  expect(b.received).toEqual([append(1, new Uint8Array(5_000).fill(7))]);
+  expect(a.buffers.idleBytes).toBeGreaterThan(0);
+});
+
 test('all messages of a turn travel in one frame and arrive together', async () => {
   const { a, b } = await linkedPair();
   for (let index = 1; index <= 100; index++) a.links.send(b.self.nodeId, append(index));

@@ -11,6 +11,8 @@ import { MetricsRecorder } from '../../../src/metrics/recorder.js';
 import { isIncarnation, isNodeId, type Incarnation, type NodeId } from '../../../src/base/ids.js';
 import type { GroupMember } from '../../../src/cluster/cluster-map.js';
 import type { Append, DataMessage } from '../../../src/replication/messages.js';
+import { withOwnEntries } from '../../support/own-entries.js';
+import { PoisoningBufferPool } from '../../support/poisoning-buffer-pool.js';
 import { recordingLogger } from '../../support/recording-logger.js';
 
 export const CLUSTER = 'c1'.repeat(16);
@@ -57,6 +59,7 @@ export class LinkPeer implements DataLinkHandler {
   readonly self: LinkSelf;
   readonly metrics = new MetricsRecorder();
   readonly logger = recordingLogger();
+  readonly buffers = new PoisoningBufferPool();
   /** What the handler was told, in order. */
   readonly events: string[] = [];
   /** Messages by call. */
@@ -69,8 +72,8 @@ export class LinkPeer implements DataLinkHandler {
 
   static async open(self: LinkSelf, timings = FAST, listen?: string): Promise<LinkPeer> {
     const peer = new LinkPeer(self);
-    const { logger, metrics } = peer;
-    const options = { self, handler: peer, logger, metrics, timings };
+    const { logger, metrics, buffers } = peer;
+    const options = { self, handler: peer, logger, metrics, timings, buffers };
     peer.opening = await openDataLinks(listen === undefined ? options : { ...options, listen });
     opened.push(peer.links);
     return peer;
@@ -106,7 +109,7 @@ export class LinkPeer implements DataLinkHandler {
   }
 
   onMessages(from: GroupMember, messages: readonly DataMessage[]): void {
-    this.batches.push(messages);
+    this.batches.push(messages.map(withOwnEntries));
     if (this.events.at(-1) !== `messages ${name(from)}`) this.events.push(`messages ${name(from)}`);
   }
 

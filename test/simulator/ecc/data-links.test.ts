@@ -1,6 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import type { Incarnation, NodeId } from '../../../src/base/ids.js';
 import { NEWEST_CLUSTER_VERSION } from '../../../src/cluster/cluster-version.js';
+import { BufferPool } from '../../../src/base/buffer-pool.js';
 import { Prng } from '../../../src/base/prng.js';
 import type { GroupMember } from '../../../src/cluster/cluster-map.js';
 import type { DataMessage } from '../../../src/replication/messages.js';
@@ -49,6 +50,7 @@ function twoNodes() {
       self: { nodeId: host, incarnation: incarnation as Incarnation, clusterId: () => 'c', k: 2, m: 1 },
       clusterVersion: () => NEWEST_CLUSTER_VERSION,
       prng: new Prng(3),
+      buffers: new BufferPool(),
       handler: {
         onMessages: (_from, messages) => {
           for (const message of messages) if (message.type === 'shard-request') stripes.push(message.stripe);

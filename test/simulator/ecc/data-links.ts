@@ -4,10 +4,13 @@
  * on it arrives in order and once; when it breaks, what was under way is lost, and the two ends notice at different times. A
  * process that is paused leaves what has arrived in its sockets and takes it when it runs again.
  *
- * Messages travel as the bytes of turn-codec.ts, written when they are sent. Some are written once more when they arrive: a
- * message that was handed over must not change.
+ * Messages travel as the bytes of turn-codec.ts, written when they are sent. Some are written once more when they arrive,
+ * and must give the same bytes. As on a real link, the bytes of a frame are overwritten once its messages have been handled.
  */
 import { copyOfBulk } from '../../support/copy-of-bulk.js';
+import { withOwnEntries } from '../../support/own-entries.js';
+import { POISON } from '../../support/poisoning-buffer-pool.js';
+import type { BufferPool } from '../../../src/base/buffer-pool.js';
 import type { DataLinkHandler, DataLinks, DataPeer } from '../../../src/actors/ecc/ports.js';
 import type { LinkSelf } from '../../../src/links/data/greeting.js';
 import { ByteReader } from '../../../src/base/byte-reader.js';
@@ -17,7 +20,7 @@ import type { Prng } from '../../../src/base/prng.js';
 import { sameMember, type GroupMember } from '../../../src/cluster/cluster-map.js';
 import { TURNS_CLUSTER_VERSION } from '../../../src/cluster/cluster-version.js';
 import { readTurn, writeTurn } from '../../../src/replication/turn-codec.js';
-import type { DataMessage } from '../../../src/replication/messages.js';
+import { type DataMessage, isKept } from '../../../src/replication/messages.js';
 import type { SimThread } from '../thread.js';
 import type { DataConnection } from './data-connection.js';
 import type { DataNet } from './data-net.js';
@@ -37,6 +40,7 @@ export interface DataLinksParts {
   readonly clusterVersion: () => number;
   readonly handler: DataLinkHandler;
   readonly prng: Prng;
+  readonly buffers: BufferPool;
   /** Messages are about to be taken by this node. */
   onDelivery(from: GroupMember, messages: readonly DataMessage[]): void;
 }
@@ -111,7 +115,12 @@ export class SimDataLinks implements DataLinks {
     const link = this.links.get(to);
     if (link?.remote === undefined) return;
     link.waiting.push(copyOfBulk(message));
-    if (link.waiting.length === 1) this.thread.soon(() => this.flush(link));
+    if (link.waiting.length > 1) return;
+    this.parts.buffers.pause();
+    this.thread.soon(() => {
+      this.flush(link);
+      this.parts.buffers.resume();
+    });
   }
 
   backlogBytes(to: NodeId): number {
@@ -169,6 +178,7 @@ export class SimDataLinks implements DataLinks {
     if (this.parts.prng.chance(1, COMPARE_ONE_IN)) this.parts.net.expectUnchanged(framed(messages), framed(sent), from);
     this.parts.onDelivery(from, messages);
     this.parts.handler.onMessages(from, messages);
+    if (!messages.some(isKept)) frame.fill(POISON);
   }
 
   /** As InboundLink.hurry. */
@@ -214,7 +224,7 @@ export class SimDataLinks implements DataLinks {
     const { waiting, connection } = link;
     link.waiting = [];
     if (waiting.length === 0 || connection === undefined || link.remote === undefined) return;
-    connection.send(framed(waiting, this.parts.clusterVersion() >= TURNS_CLUSTER_VERSION), waiting);
+    connection.send(framed(waiting, this.parts.clusterVersion() >= TURNS_CLUSTER_VERSION), waiting.map(withOwnEntries));
   }
 }
 

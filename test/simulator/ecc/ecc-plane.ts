@@ -28,6 +28,7 @@ import { scriptsOf } from '../as-script.js';
 import { simCompression } from '../sim-compression.js';
 import type { World } from '../world.js';
 import { bondTo } from '../../../src/grpc/cluster-bond.js';
+import { PoisoningBufferPool } from '../../support/poisoning-buffer-pool.js';
 import { SimDataLinks } from './data-links.js';
 import type { DataNet } from './data-net.js';
 import { EccLife } from './ecc-life.js';
@@ -126,8 +127,10 @@ export class EccSimPlane implements SimPlane {
       this.checkpoints.stop();
       folders.cutPower(disk, values);
     };
+    const buffers = new PoisoningBufferPool();
     this.side = new ShardStore({
       inheritance,
+      buffers,
       disk: { disk: values, rules: diskRulesOf(ecc), persist: this.persistNow },
       self,
       scheduler: thread,
@@ -184,6 +187,7 @@ export class EccSimPlane implements SimPlane {
       self: { ...self, ...ecc.code, clusterId: parts.clusterId },
       clusterVersion: () => this.side.currentView?.clusterVersion ?? 0,
       handler: this.side,
+      buffers,
       prng: prng.fork(),
       onDelivery: (from, messages) => {
         logs.onDelivery(this.life, messages);

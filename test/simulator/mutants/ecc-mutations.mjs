@@ -35,6 +35,13 @@ export const ECC_MUTATIONS = [
     put: 'this.acknowledge(from, log.vouchedIndex);',
   },
   {
+    name: 'received-entry-not-copied',
+    breaks: 'a log owns the bytes of its entries, since the link reuses the frame that they came in',
+    file: 'src/replication/partition-log.ts',
+    find: 'bytes: this.buffers.copy(bytes)',
+    put: 'bytes',
+  },
+  {
     name: 'answers-of-a-turn-share-an-index',
     breaks: 'I33: each part of an answer has the index of its own partition',
     file: 'src/replication/turn-codec.ts',

@@ -227,7 +227,7 @@ export class LogChecker {
 }
 
 function seenAs({ epoch, bytes }: LogEntry): Seen {
-  return { digest: `${epoch}:${bytes.length}:${crc32(bytes)}`, bytes };
+  return { digest: `${epoch}:${bytes.length}:${crc32(bytes)}`, bytes: bytes.slice() };
 }
 
 function wordsOf({ nodeId, incarnation }: GroupMember, name: string): string {

@@ -1,0 +1,109 @@
+/**
+ * Recycles the short-lived buffers of replication: log entries, which carry a whole segment when one is released, and the frames in which
+ * they are sent. Left to the garbage collector, tens of MiB of dead buffers stay resident, the C heap fragments, and V8 starts a full
+ * collection whenever they have grown by a few MiB. One pool serves all groups and data links of a node.
+ */
+import { ByteSlab } from './bytes.js';
+
+export interface BufferPoolLimits {
+  /** Shorter arrays are cut from a slab and never recycled. */
+  readonly smallestBytes: number;
+  /** The most that is kept for reuse; 0 disables recycling. */
+  readonly maxIdleBytes: number;
+}
+
+const MIB = 1024 ** 2;
+export const USUAL_BUFFER_LIMITS: BufferPoolLimits = { smallestBytes: 2049, maxIdleBytes: 8 * MIB };
+const LARGEST_BYTES = MIB;
+/** Each size class is larger by this share, so that a segment, whose length is a power of two, fits with its headers and bitmaps. */
+const HEADROOM_SHARE = 1 / 32;
+
+export class BufferPool {
+  private readonly limits: BufferPoolLimits;
+  private readonly slab = new ByteSlab();
+  /** By size class. */
+  private readonly idle = new Map<number, ArrayBuffer[]>();
+  private idleBytesTotal = 0;
+  private readonly lent = new WeakSet<ArrayBufferLike>();
+  private pauses = 0;
+  /** Given back during a pause. */
+  private deferred: ArrayBuffer[] = [];
+
+  constructor(limits: BufferPoolLimits = USUAL_BUFFER_LIMITS) {
+    this.limits = limits;
+  }
+
+  get idleBytes(): number {
+    return this.idleBytesTotal;
+  }
+
+  /** Whether an array of this length is worth giving back. */
+  recycles(length: number): boolean {
+    return length >= this.limits.smallestBytes && length <= LARGEST_BYTES && this.limits.maxIdleBytes > 0;
+  }
+
+  /** Returns `length` bytes of any content. The caller owns them until it gives them back, which is optional. */
+  take(length: number): Uint8Array<ArrayBuffer> {
+    if (!this.recycles(length)) return this.slab.take(length);
+    const size = sizeClassOf(length);
+    let buffer = this.idle.get(size)?.pop();
+    if (buffer === undefined) buffer = new ArrayBuffer(size);
+    else this.idleBytesTotal -= size;
+    this.lent.add(buffer);
+    return new Uint8Array(buffer, 0, length);
+  }
+
+  copy(bytes: Uint8Array): Uint8Array<ArrayBuffer> {
+    const copy = this.take(bytes.length);
+    copy.set(bytes);
+    return copy;
+  }
+
+  /** Takes back the buffer under `bytes`, which nobody reads any more except under a pause. Ignores buffers that it has not lent. */
+  giveBack(bytes: Uint8Array): void {
+    if (!this.recycles(bytes.length)) return;
+    const { buffer } = bytes;
+    if (!(buffer instanceof ArrayBuffer) || !this.lent.delete(buffer)) return;
+    if (this.pauses > 0) this.deferred.push(buffer);
+    else this.recycle(buffer);
+  }
+
+  /** Keeps the contents of buffers that are given back until the matching `resume`. A link pauses while it has messages to encode. */
+  pause(): void {
+    this.pauses++;
+  }
+
+  resume(): void {
+    if (--this.pauses > 0 || this.deferred.length === 0) return;
+    for (const buffer of this.deferred) this.recycle(buffer);
+    this.deferred = [];
+  }
+
+  /** Leaves all idle buffers to the garbage collector. */
+  dropIdle(): void {
+    this.idle.clear();
+    this.idleBytesTotal = 0;
+  }
+
+  protected recycle(buffer: ArrayBuffer): void {
+    const size = buffer.byteLength;
+    if (this.idleBytesTotal + size > this.limits.maxIdleBytes) return;
+    const idle = this.idle.get(size);
+    if (idle === undefined) this.idle.set(size, [buffer]);
+    else idle.push(buffer);
+    this.idleBytesTotal += size;
+  }
+}
+
+/** A pool for callers whose links may keep a message beyond a pause. */
+export function withoutRecycling(): BufferPool {
+  return new BufferPool({ ...USUAL_BUFFER_LIMITS, maxIdleBytes: 0 });
+}
+
+/** There are two classes for each power of two, so a buffer is at most a third unused. */
+function sizeClassOf(length: number): number {
+  const power = 1 << (31 - Math.clz32(length));
+  const headroom = Math.floor(power * HEADROOM_SHARE);
+  if (length <= power + headroom) return power + headroom;
+  return length <= power * 1.5 ? power * 1.5 : 2 * power + Math.floor(2 * power * HEADROOM_SHARE);
+}

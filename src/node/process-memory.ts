@@ -1,0 +1,76 @@
+/**
+ * Owns the pools of a node, and returns the memory that the process no longer uses to the operating system (docs/memory.md): idle regions
+ * of the slab pool, free pages of the C heap and, once the node is idle, what V8's heaps have grown by under load.
+ */
+import { BufferPool } from '../base/buffer-pool.js';
+import type { Logger } from '../base/log.js';
+import { SlabPool } from '../store/slab-pool.js';
+import { type Allocator, loadAllocator } from '../system/allocator.js';
+import { IdleCollector, PROCESS_METERS, type ProcessMeters } from '../system/idle-collector.js';
+
+const PERIOD_MS = 1_000;
+/** Releasing this much takes about 15 ms. */
+const RELEASE_BYTES = 128 * 1024 ** 2;
+/** The C heap is trimmed once in this many periods. Under load, what is trimmed is soon faulted in again. */
+const TRIM_PERIODS = 10;
+/** A collection is incremental and frees buffers in the background, so the C heap is trimmed this many periods later. */
+const COLLECTION_PERIODS = 2;
+
+export type NodeAllocator = Pick<Allocator, 'onReserved' | 'release' | 'trimHeap' | 'collectGarbage'>;
+
+export class ProcessMemory {
+  /** Holds all segments and parity shards. */
+  readonly pool: SlabPool;
+  readonly buffers = new BufferPool();
+  private readonly allocator: NodeAllocator | undefined;
+  private readonly meters: ProcessMeters;
+  private readonly collector: IdleCollector;
+  private releasedAtMs: number;
+  private periodsUntilTrim = TRIM_PERIODS;
+
+  constructor(allocator: NodeAllocator | undefined, meters: ProcessMeters) {
+    this.allocator = allocator;
+    this.meters = meters;
+    this.pool = new SlabPool(allocator);
+    this.collector = new IdleCollector(meters, () => this.shrink());
+    this.releasedAtMs = meters.nowMs();
+  }
+
+  /** To be called several times a second, from a timer that fires anyway. */
+  maybeRelease(): void {
+    const nowMs = this.meters.nowMs();
+    if (nowMs - this.releasedAtMs < PERIOD_MS) return;
+    this.releasedAtMs = nowMs;
+    this.pool.releaseIdle(RELEASE_BYTES);
+    if (--this.periodsUntilTrim === 0) {
+      this.periodsUntilTrim = TRIM_PERIODS;
+      this.allocator?.trimHeap();
+    }
+    this.collector.check();
+  }
+
+  private shrink(): void {
+    this.buffers.dropIdle();
+    this.pool.releaseSlack();
+    this.allocator?.collectGarbage();
+    this.periodsUntilTrim = COLLECTION_PERIODS;
+  }
+}
+
+/** For the main thread, before it starts others: this also configures malloc for the whole process. */
+export function openProcessMemory(logger: Logger): ProcessMemory {
+  const { allocator, problem } = loadAllocator();
+  if (allocator === undefined) {
+    logger.warn({ problem }, 'this node cannot return free memory to the operating system; `dcache doctor` says more');
+  }
+  allocator?.configureHeap();
+  return new ProcessMemory(allocator, PROCESS_METERS);
+}
+
+/** Keeps the heap of a worker thread small. Returns a function that stops it. */
+export function collectWhenIdle(): () => void {
+  const { allocator } = loadAllocator();
+  const collector = new IdleCollector(PROCESS_METERS, () => allocator?.collectGarbage());
+  const timer = setInterval(() => collector.check(), 2 * PERIOD_MS).unref();
+  return () => clearInterval(timer);
+}

@@ -1,0 +1,61 @@
+/** Shrinks V8's heap of one thread once the process is idle. V8 sizes it for throughput, and may keep that size for minutes. */
+import { getHeapStatistics } from 'node:v8';
+
+/** A process is idle between two checks if it uses less than this share of one CPU. Heartbeats alone take 2 to 4%. */
+const IDLE_CPU_SHARE = 0.1;
+const IDLE_MS = 3_000;
+/** A trickle of requests counts as idle and grows the heap. This interval limits collections to about 1% of a CPU then. */
+const COLLECTION_INTERVAL_MS = 10_000;
+/** A collection is worth its CPU time once the heap has grown by this share since it was smallest. */
+const COLLECTED_GROWTH = 1 / 8;
+
+export interface ProcessMeters {
+  nowMs(): number;
+  /** The CPU time of all threads. */
+  cpuMs(): number;
+  /** The resident size of V8's heap in this thread, and of the buffers that it refers to. */
+  heapBytes(): number;
+}
+
+export const PROCESS_METERS: ProcessMeters = {
+  nowMs: () => performance.now(),
+  cpuMs: () => {
+    const { user, system } = process.cpuUsage();
+    return (user + system) / 1000;
+  },
+  heapBytes: () => {
+    const { total_physical_size: heapBytes, external_memory: bufferBytes } = getHeapStatistics();
+    return heapBytes + bufferBytes;
+  },
+};
+
+export class IdleCollector {
+  private readonly meters: ProcessMeters;
+  private readonly collect: () => void;
+  private last: { readonly atMs: number; readonly cpuMs: number };
+  private nextCollectionMs: number;
+  /** The smallest heap since the last collection. */
+  private leastHeapBytes = 0;
+
+  constructor(meters: ProcessMeters, collect: () => void) {
+    this.meters = meters;
+    this.collect = collect;
+    this.last = { atMs: meters.nowMs(), cpuMs: meters.cpuMs() };
+    this.nextCollectionMs = this.last.atMs + IDLE_MS;
+  }
+
+  /** To be called every second or every few seconds. */
+  check(): void {
+    const { meters, last } = this;
+    const atMs = meters.nowMs();
+    this.last = { atMs, cpuMs: meters.cpuMs() };
+    const isIdle = this.last.cpuMs - last.cpuMs < (atMs - last.atMs) * IDLE_CPU_SHARE;
+    if (!isIdle) this.nextCollectionMs = Math.max(this.nextCollectionMs, atMs + IDLE_MS);
+    const heapBytes = meters.heapBytes();
+    this.leastHeapBytes = Math.min(this.leastHeapBytes, heapBytes);
+    if (atMs < this.nextCollectionMs || heapBytes <= this.leastHeapBytes * (1 + COLLECTED_GROWTH)) return;
+    this.nextCollectionMs = atMs + COLLECTION_INTERVAL_MS;
+    this.leastHeapBytes = Infinity;
+    this.collect();
+  }
+}

@@ -1,0 +1,49 @@
+/** When a node returns memory, on a clock of the test's own. */
+import { beforeEach, expect, test } from 'vitest';
+import { ProcessMemory } from '../../src/node/process-memory.js';
+import { REGION_BYTES } from '../../src/store/slab-pool.js';
+
+const MIB = 1024 ** 2;
+const [BUSY, IDLE] = [0.5, 0.03];
+let state: { nowMs: number; cpuMs: number; heapBytes: number; calls: string[] };
+let memory: ProcessMemory;
+
+beforeEach(() => {
+  state = { nowMs: 0, cpuMs: 0, heapBytes: 60 * MIB, calls: [] };
+  const note = (call: string) => () => void state.calls.push(`${call} at ${state.nowMs / 1000}`);
+  const collectGarbage = (): void => {
+    note('collect')();
+    state.heapBytes = 30 * MIB;
+  };
+  memory = new ProcessMemory(
+    { onReserved: () => undefined, release: note('release'), trimHeap: note('trim'), collectGarbage },
+    { nowMs: () => state.nowMs, cpuMs: () => state.cpuMs, heapBytes: () => state.heapBytes },
+  );
+});
+
+function run(seconds: number, cpuShare: number): string[] {
+  state.calls = [];
+  for (let beat = 0; beat < 5 * seconds; beat++) {
+    state.nowMs += 200;
+    state.cpuMs += 200 * cpuShare;
+    memory.maybeRelease();
+  }
+  return state.calls;
+}
+
+test('a busy node releases idle regions and trims the C heap, but forces no collection', () => {
+  memory.pool.free(memory.pool.allocate(REGION_BYTES));
+  expect(run(20, BUSY)).toEqual(['release at 2', 'trim at 10', 'trim at 20']);
+});
+
+test('an idle node collects garbage once, and again only after its heap has grown', () => {
+  memory.buffers.giveBack(memory.buffers.take(REGION_BYTES));
+  expect(run(6, IDLE)).toEqual(['collect at 3', 'trim at 5']);
+  expect(memory.buffers.idleBytes).toBe(0);
+  expect(run(60, IDLE).filter((call) => call.startsWith('collect'))).toEqual([]);
+  state.heapBytes = 70 * MIB;
+  run(1, BUSY);
+  expect(run(6, IDLE)).toEqual(['collect at 70', 'trim at 72']);
+  state.heapBytes = 70 * MIB;
+  expect(run(7, IDLE)).toEqual(['collect at 80']);
+});

@@ -1,0 +1,15 @@
+/** A buffer pool that recycles even short arrays and overwrites them at once, so that a use after `giveBack` shows. */
+import { BufferPool, USUAL_BUFFER_LIMITS } from '../../src/base/buffer-pool.js';
+
+export const POISON = 0xdd;
+
+export class PoisoningBufferPool extends BufferPool {
+  constructor() {
+    super({ ...USUAL_BUFFER_LIMITS, smallestBytes: 64 });
+  }
+
+  protected override recycle(buffer: ArrayBuffer): void {
+    new Uint8Array(buffer).fill(POISON);
+    super.recycle(buffer);
+  }
+}
