@@ -48,7 +48,7 @@ function requestOf({ operation, replicas }: RequestShape, value: Buffer): Buffer
 }
 
 /** A command as RESP writes it: an array of bulk strings. */
-function commandOf(...words: readonly (string | Buffer)[]): Buffer {
+export function commandOf(...words: readonly (string | Buffer)[]): Buffer {
   const parts = words.flatMap((word) => [`$${word.length}\r\n`, word, '\r\n']);
   return Buffer.concat([`*${words.length}\r\n`, ...parts].map((part) => Buffer.from(part)));
 }

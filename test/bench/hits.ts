@@ -1,0 +1,91 @@
+/**
+ * `npm run bench -- hits`: keys held and miss ratio for the same resident memory. Five dcache nodes with RS(3,2) and `--eviction lru` run first.
+ * Valkey then runs with `allkeys-lru` and `allkeys-lfu`, once with the same resident memory and once with the same number of keys. One Valkey
+ * process is counted three times, for a primary and two replicas. That favours Valkey, because a real primary also has a replication backlog.
+ *
+ * Every cache is first filled with what an exact LRU cache of its size would hold. Then all get the same Zipf reads, and a miss writes the key.
+ * The last quarter of the reads is measured. Linux only. Options:
+ *
+ *   --shapes=20+273,44+1030,67+2439   bytes of key and value; the defaults are from Twitter's published cache cluster statistics
+ *   --max-memory=192mb                of each dcache node
+ *   --reads=3000000                   for each shape and cache, warm-up included
+ *   --key-space=8                     the number of keys, as a multiple of what would fit dcache's limits without overhead
+ *   --exponent=0.99                   of the Zipf distribution, above 0 and below 1
+ *   --valkey=PROGRAM                  by default valkey-server from PATH; "none" measures dcache alone
+ *   --program=FILE                    the bin/dcache of another build
+ */
+import { resolve } from 'node:path';
+import { parseArgs } from 'node:util';
+import { versionOf } from '../../src/bench/rivals/rival.js';
+import { describeMachine } from '../../src/bench/run/machine.js';
+import { untilStopped } from '../../src/bench/run/stop-signals.js';
+import type { EntrySize } from '../../src/bench/workload/entries.js';
+import { plainTable } from '../../src/cli/tables.js';
+import { parseBytes } from '../../src/node/option-checks.js';
+import { KEY_DIGITS } from './hits/filling-client.js';
+import { measureShape, type Plan } from './hits/measure.js';
+import { runBenchmark } from './redis/generator.js';
+
+const MIB = 2 ** 20;
+const HEAD = ['Key + value', 'Cache', 'Resident MiB', 'Keys held', 'Miss ratio', 'Reads per key held'];
+
+function readPlans(): Plan[] {
+  const { values: flags } = parseArgs({
+    options: {
+      shapes: { type: 'string', default: '20+273,44+1030,67+2439' },
+      'max-memory': { type: 'string', default: '192mb' },
+      reads: { type: 'string', default: '3000000' },
+      'key-space': { type: 'string', default: '8' },
+      exponent: { type: 'string', default: '0.99' },
+      valkey: { type: 'string', default: 'valkey-server' },
+      program: { type: 'string' },
+    },
+  });
+  const between = (flag: 'reads' | 'key-space' | 'exponent', above: number, below: number): number => {
+    const value = Number(flags[flag]);
+    if (value > above && value < below) return value;
+    throw new RangeError(`--${flag} is "${flags[flag]}"; it must be above ${above} and below ${below}`);
+  };
+  const maxMemoryBytes = parseBytes(flags['max-memory']);
+  if (maxMemoryBytes === undefined)
+    throw new RangeError(`--max-memory is "${flags['max-memory']}"; it must be a size such as 192mb`);
+  const valkey = flags.valkey === 'none' ? undefined : flags.valkey;
+  const common = {
+    maxMemoryBytes,
+    reads: between('reads', 0, 1e10),
+    keySpace: between('key-space', 2, 100),
+    exponent: between('exponent', 0, 1),
+    valkey,
+    program: flags.program === undefined ? undefined : resolve(flags.program),
+  };
+  const plans = flags.shapes.split(',').map((shape) => ({ ...common, size: parseShape(shape) }));
+  if (valkey !== undefined && versionOf(valkey) === undefined)
+    throw new RangeError(`${valkey} cannot be run; name the server with --valkey=PROGRAM, or pass --valkey=none`);
+  return plans;
+}
+
+function parseShape(shape: string): EntrySize {
+  const [, keyBytes = 0, valueBytes = 0] = /^(\d+)\+(\d+)$/.exec(shape)?.map(Number) ?? [];
+  if (keyBytes >= KEY_DIGITS) return { keyBytes, valueBytes };
+  throw new RangeError(`--shapes has "${shape}"; a shape is KEY+VALUE in bytes, with a key of at least ${KEY_DIGITS}`);
+}
+
+async function main(plans: readonly Plan[]): Promise<void> {
+  const whole = (amount: number): string => Math.round(amount).toLocaleString('en-US');
+  const body: string[][] = [];
+  for (const plan of plans) {
+    const shape = `${plan.size.keyBytes} + ${whole(plan.size.valueBytes)}`;
+    const say = (line: string): void => void process.stderr.write(`${whole(process.uptime())} s, ${shape}: ${line}\n`);
+    const rows = await untilStopped((signal) => measureShape(plan, say, signal));
+    for (const { system, residentBytes, keys, missRatio } of rows) {
+      const misses = `${(100 * missRatio).toFixed(2)}%`;
+      body.push([shape, system, whole(residentBytes / MIB), whole(keys), misses, (plan.reads / keys).toFixed(1)]);
+    }
+  }
+  const { cpus, cpuModel, node } = describeMachine(true);
+  const valkey = plans[0]?.valkey;
+  const rival = valkey === undefined ? '' : `; ${versionOf(valkey)}, one process counted three times`;
+  process.stdout.write(`${plainTable(HEAD, body)}\n${cpus} cores (${cpuModel}), Node ${node}${rival}.\n`);
+}
+
+await runBenchmark(readPlans, main);

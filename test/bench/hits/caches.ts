@@ -1,0 +1,96 @@
+/** The caches that are compared, started on free loopback ports. */
+import { Redis } from 'ioredis';
+import { parseAddress } from '../../../src/base/address.js';
+import { residentBytesOf } from '../../../src/bench/measure/proc.js';
+import { startRedisServers } from '../../../src/bench/rivals/redis.js';
+import type { EntrySize } from '../../../src/bench/workload/entries.js';
+import { slotOf } from '../../../src/cluster/slots.js';
+import { ProcessCluster } from '../../support/process-cluster.js';
+import { eccShape, RS_3_2 } from '../ecc/shapes.js';
+import { FillingClient } from './filling-client.js';
+
+/** A primary and two replicas tolerate two failures, as RS(3,2) does. */
+const VALKEY_COPIES = 3;
+
+export interface Cache {
+  readonly client: FillingClient;
+  /** A connection for other commands. */
+  readonly admin: Redis;
+  /** The resident memory of the whole deployment. */
+  residentBytes(): number;
+  stop(): Promise<void>;
+}
+
+/** @param program the `bin/dcache` of another build */
+export async function startDcache(size: EntrySize, maxMemoryBytes: number, program?: string): Promise<Cache> {
+  const cluster = new ProcessCluster(eccShape(RS_3_2));
+  if (program !== undefined) cluster.programOf = () => program;
+  try {
+    await cluster.startAll({ 'max-memory': String(maxMemoryBytes), eviction: 'lru' });
+    const plans = [...cluster.plans.values()];
+    // The plain Redis port forwards a key whose primary has changed, so this routing only saves time.
+    const ports = plans.map(({ redis }) => portOf(redis));
+    const owners = await slotOwners(plans.map(({ redisCluster }) => portOf(redisCluster)));
+    const client = new FillingClient({ ports, indexOf: (key) => owners[slotOf(key)] ?? 0 }, size);
+    return cacheOf(
+      client,
+      ports[0] ?? 0,
+      () => residentBytesOf(cluster.pids),
+      () => cluster.stop(),
+    );
+  } catch (error) {
+    await cluster.stop();
+    throw error;
+  }
+}
+
+/** Starts one process, whose memory is counted once for each copy. @param flags of the server */
+export async function startValkey(
+  size: EntrySize,
+  program: string,
+  flags: readonly string[],
+  signal: AbortSignal,
+): Promise<Cache> {
+  const { ports, pids, stop } = await startRedisServers(0, signal, undefined, flags, program);
+  const client = new FillingClient({ ports, indexOf: () => 0 }, size);
+  return cacheOf(client, ports[0] ?? 0, () => VALKEY_COPIES * residentBytesOf(pids), stop);
+}
+
+function cacheOf(client: FillingClient, port: number, residentBytes: () => number, stop: () => Promise<void>): Cache {
+  const admin = connectTo(port);
+  return {
+    client,
+    admin,
+    residentBytes,
+    stop: () => {
+      client.close();
+      admin.disconnect();
+      return stop();
+    },
+  };
+}
+
+/** For each hash slot, the index of the port that serves it. */
+async function slotOwners(clusterPorts: readonly number[]): Promise<readonly number[]> {
+  const connection = connectTo(clusterPorts[0] ?? 0);
+  try {
+    const owners: number[] = [];
+    for (const [from, to, primary] of await connection.cluster('SLOTS')) {
+      const owner = Math.max(0, clusterPorts.indexOf(primary?.[1] ?? 0));
+      for (let slot = from; slot <= to; slot++) owners[slot] = owner;
+    }
+    return owners;
+  } finally {
+    connection.disconnect();
+  }
+}
+
+function connectTo(port: number): Redis {
+  const connection = new Redis({ host: '127.0.0.1', port, retryStrategy: () => null });
+  connection.on('error', () => undefined); // Commands reject.
+  return connection;
+}
+
+function portOf(address: string): number {
+  return parseAddress(address)?.port ?? 0;
+}

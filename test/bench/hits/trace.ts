@@ -1,0 +1,44 @@
+/** The keys that every system is asked for. A key's number is its rank of popularity, and the sequences depend only on their arguments. */
+import { Prng } from '../../../src/base/prng.js';
+import { unitInterval, ZipfianRanks } from '../../../src/bench/workload/key-chooser.js';
+
+const PAST_SEED = 1;
+const REQUEST_SEED = 2;
+
+export class Trace {
+  private readonly keys: number;
+  private readonly ranks: ZipfianRanks;
+
+  /** @param keys how many different keys exist */
+  constructor(keys: number, exponent: number) {
+    this.keys = keys;
+    this.ranks = new ZipfianRanks(exponent);
+  }
+
+  /** Starts the requests from their beginning. */
+  requests(): () => number {
+    return this.sequence(REQUEST_SEED);
+  }
+
+  /**
+   * What an exact LRU cache of `count` keys would hold after endless earlier requests, the least recently used key first. Requests are
+   * independent, so a sequence can be read as running backwards in time: the first `count` different keys are the most recent ones.
+   */
+  recentKeys(count: number): Int32Array {
+    if (count > this.keys / 2) throw new RangeError('the cache holds more than half of all keys; raise --key-space');
+    const next = this.sequence(PAST_SEED);
+    const seen = new Uint8Array(this.keys);
+    const recent = new Int32Array(count);
+    for (let missing = count; missing > 0;) {
+      const key = next();
+      if (seen[key] === 0) recent[--missing] = key;
+      seen[key] = 1;
+    }
+    return recent;
+  }
+
+  private sequence(seed: number): () => number {
+    const prng = new Prng(seed);
+    return () => this.ranks.next(this.keys, unitInterval(prng));
+  }
+}
