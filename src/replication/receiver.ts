@@ -364,7 +364,7 @@ export class Receiver {
   /** Of this node's memory, as the primary is to hear of it. */
   private get pressure(): Pressure {
     const { folds, memory } = this.parts;
-    const coldestAt = this.current?.store.table.coldest?.usedAt ?? Infinity;
+    const coldestAt = this.current?.store.table.coldest?.rank ?? Infinity;
     return folds === undefined ? memory.pressure : memory.pressureFor(folds.heldBytes, folds.isInHighest, coldestAt);
   }
 }

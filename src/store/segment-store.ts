@@ -377,9 +377,11 @@ export class SegmentStore {
   /** Marks all that has this tag as read: four bytes name a key in a log, and a mark too many does no harm. */
   touchTag(tag: number): void {
     if (this.cap.policy !== 'lru') return;
-    const { index } = this.partition;
-    for (let location = index.first(tag); location !== 0; location = index.next(tag))
-      this.partition.table.touch(location);
+    const { index, table } = this.partition;
+    for (let location = index.first(tag); location !== 0; location = index.next(tag)) {
+      if (this.cap.isOfNode) table.countRead(location);
+      else table.touch(location);
+    }
   }
 
   /** Whether values have to go, and some may, to bring the store below a cap that was lowered. */
@@ -404,7 +406,7 @@ export class SegmentStore {
     return this.reclaim.step(this.clock, budgetBytes, terms);
   }
 
-  /** With `lru`: when that was last used which would be evicted next, on the clock of the pool; Infinity: there is nothing. Else 0. */
+  /** With `lru`: the rank of the segment that would be evicted next (`Segment.rank`); Infinity: there is nothing. Else 0. */
   get coldestAt(): number {
     return this.cap.policy === 'lru' ? this.evictor.lasting.coldestAt : 0;
   }

@@ -57,7 +57,8 @@ export class SegmentTable {
   private bitTotal = 0;
   private segmentCount = 0;
   private readonly openSegments = new Set<Segment>();
-  private coldestKnown: Segment | undefined;
+  /** The coldest sealed segment of each head, as it was last found. */
+  private readonly coldestKnown: Record<Head, Segment | undefined> = { write: undefined, move: undefined };
   /** On the clock of the pool: when the first segment of another replica came. */
   private restoredAt: number | undefined;
 
@@ -119,19 +120,26 @@ export class SegmentTable {
     return this.segments[number];
   }
 
-  /**
-   * The sealed segment that was last used longest ago. Looked for anew only when it is gone: what is sealed later is not colder, since the records
-   * in it are new, or come from segments that were there.
-   */
+  /** The sealed segment with the lowest rank. The segments are searched again only after one of `coldestKnown` has gone. */
   get coldest(): Segment | undefined {
     const known = this.coldestKnown;
-    if (known?.state === 'sealed' && this.segments[known.number] === known) return known;
-    let coldest: Segment | undefined;
-    for (const segment of this.segments) {
-      if (segment?.state === 'sealed' && (coldest === undefined || isColder(segment, coldest))) coldest = segment;
+    if (this.isGone(known.write) || this.isGone(known.move)) {
+      known.write = known.move = undefined;
+      for (const segment of this.segments) if (segment !== undefined) this.noteIfColdest(segment);
     }
-    this.coldestKnown = coldest;
-    return coldest;
+    const { write, move } = known;
+    return write === undefined || (move !== undefined && isColder(move, write)) ? move : write;
+  }
+
+  private isGone(segment: Segment | undefined): boolean {
+    return segment !== undefined && (segment.state !== 'sealed' || this.segments[segment.number] !== segment);
+  }
+
+  /** Must be called for every segment that becomes sealed. Segments of one head keep their order as time passes. */
+  private noteIfColdest(segment: Segment): void {
+    if (segment.state !== 'sealed') return;
+    const known = this.coldestKnown[segment.head];
+    if (known === undefined || isColder(segment, known)) this.coldestKnown[segment.head] = segment;
   }
 
   /** Segments in use, in order of number. */
@@ -201,10 +209,16 @@ export class SegmentTable {
     this.liveTotal -= sizeBytes;
   }
 
-  /** Marks the record at `location` as touched since it was written. */
-  touch(location: Location): void {
+  /** Marks the record at `location` as read at least `reads` times since it was written. */
+  touch(location: Location, reads = 1): void {
     const segment = this.get(segmentOf(location));
-    this.recharge(segment, () => segment.setTouched(offsetOf(location)));
+    this.recharge(segment, () => segment.raiseReads(offsetOf(location), reads));
+  }
+
+  /** Counts one more read. Reads on probation count as one, since a burst after a write says little about later use. */
+  countRead(location: Location): void {
+    const segment = this.get(segmentOf(location));
+    this.touch(location, segment.isProtected ? segment.readsOf(offsetOf(location)) + 1 : 1);
   }
 
   seal(number: number, stripe: number): void {
@@ -215,6 +229,7 @@ export class SegmentTable {
       segment.state = 'sealed';
     });
     this.openSegments.delete(segment);
+    this.noteIfColdest(segment);
     segment.stripe = stripe;
     segment.checksum = hashBytes(segment.bytes, segment.length, 0);
   }
@@ -272,6 +287,7 @@ export class SegmentTable {
     this.writtenTotal += segment.length;
     this.liveTotal += liveBytes;
     this.droppedTotal++;
+    this.noteIfColdest(segment);
     segment.liveBytes = liveBytes;
   }
 
@@ -288,6 +304,7 @@ export class SegmentTable {
     assert(segment.state === 'releasing', 'a release that is taken back was begun');
     this.recharge(segment, () => (segment.state = 'sealed'));
     this.writtenTotal += segment.length;
+    this.noteIfColdest(segment);
     segment.soonestExpiryMs = 0;
   }
 
@@ -395,6 +412,7 @@ export class SegmentTable {
     this.bitTotal += segment.bitBytes;
     this.segmentCount++;
     if (segment.state === 'open') this.openSegments.add(segment);
+    this.noteIfColdest(segment);
   }
 
   private forget(segment: Segment): void {
@@ -416,7 +434,7 @@ export class SegmentTable {
 }
 
 export function isColder(a: Segment, b: Segment): boolean {
-  return a.usedAt < b.usedAt || (a.usedAt === b.usedAt && a.serial < b.serial);
+  return a.rank < b.rank || (a.rank === b.rank && a.serial < b.serial);
 }
 
 /**

@@ -18,6 +18,10 @@ export type SegmentState = 'open' | 'sealed' | 'releasing';
 export const HEADS = ['write', 'move'] as const;
 export type Head = (typeof HEADS)[number];
 const SPAN_SHIFT = 4;
+/** Reads are counted up to this number. */
+const MAX_READS = 3;
+/** A protected segment is evicted at this many times the age of one on probation (reclaim/probation.ts). */
+const PROTECTED_LIFETIMES = 6;
 const EMPTY_WORDS = new Int32Array(0);
 const BIT_BYTES_PER_PAGE = PAGE_BYTES / SPAN_BYTES / 8;
 
@@ -36,7 +40,7 @@ export class Segment {
   /** What the segment may grow to. */
   readonly sizeBytes: number;
   state: SegmentState = 'open';
-  /** Of an open segment. */
+  /** The head for which it was opened; `write` if it came from another replica or from disk. */
   head: Head = 'write';
   /** The memory taken so far; empty if the raw bytes were dropped. Zero from `length` on. Borrowed from the pool. */
   bytes: Uint8Array = EMPTY_BYTES;
@@ -93,6 +97,18 @@ export class Segment {
   /** Whether its records can be read, moved and ended: cleaning and eviction leave others alone. */
   get isCleanable(): boolean {
     return this.state === 'sealed' && this.block !== undefined;
+  }
+
+  /** Whether its records were moved here by cleaning, or by eviction because they had been read. */
+  get isProtected(): boolean {
+    return this.head === 'move';
+  }
+
+  /** In ecc mode `lru` takes the lowest rank first. It is `usedAt`, except that a protected segment ages more slowly. */
+  get rank(): number {
+    if (!this.isProtected) return this.usedAt;
+    const now = this.pool.openings;
+    return now - (now - this.usedAt) / PROTECTED_LIFETIMES;
   }
 
   get roomBytes(): number {
@@ -209,6 +225,29 @@ export class Segment {
     if (this.touchedBits.length === 0) this.touchedBits = new Uint8Array(this.liveBits.length);
     const span = offset >>> SPAN_SHIFT;
     this.touchedBits[span >>> 3] = (this.touchedBits[span >>> 3] ?? 0) | (1 << (span & 7));
+  }
+
+  /**
+   * How often the record at `offset` was read, up to MAX_READS. The count is unary, in the touched bits of the record's first spans, so it
+   * takes no memory of its own. A record that covers fewer spans counts less far.
+   */
+  readsOf(offset: number): number {
+    if (!this.isTouched(offset)) return 0;
+    let reads = 1;
+    while (this.canCount(offset, reads) && this.isTouched(offset + reads * SPAN_BYTES)) reads++;
+    return reads;
+  }
+
+  /** Raises the count of the record at `offset` to `reads`, or as far as it goes. */
+  raiseReads(offset: number, reads: number): void {
+    for (let read = 0; read < reads && (read === 0 || this.canCount(offset, read)); read++)
+      this.setTouched(offset + read * SPAN_BYTES);
+  }
+
+  /** Whether the span with this index, counted from the record at `offset`, is one in which no live or future record begins. */
+  private canCount(offset: number, index: number): boolean {
+    const at = offset + index * SPAN_BYTES;
+    return index < MAX_READS && at + SPAN_BYTES <= this.length && !this.isLive(at);
   }
 
   private blockBytesFor(length: number): number {

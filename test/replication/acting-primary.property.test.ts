@@ -90,7 +90,7 @@ const SHORT: SharedMemory = {
   isShared: (number) => number % 3 === 0,
 };
 
-const SEED_WITH_BROKEN = 4;
+const SEED_WITH_BROKEN = 1;
 
 it.each(['noeviction', 'lru', 'ttl'] as const)(
   'makes room by policy %s where its segments are elsewhere, and all members answer alike',

@@ -314,18 +314,18 @@ export class Cleaner {
   /**
    * Moves one live record, described in `view`. False if there is no room.
    * @param preferred `write`: it is as good as new, and goes where new ones go, if that takes no memory that moves may not have
+   * @param spentReads by how much its count of reads falls. In raft mode a move always resets the count.
    */
-  moveRecord(from: Segment, offset: number, view: RecordView, preferred: Head = 'move'): boolean {
+  moveRecord(from: Segment, offset: number, view: RecordView, preferred: Head = 'move', spentReads = 0): boolean {
     const size = view.sizeBytes;
     const head = this.placement.canMoveTo(preferred, size) ? preferred : 'move';
     if (!this.placement.canPlace(head, size)) return false;
     const target = this.placement.place(head, size);
     const source = locationAt(from.number, offset);
     const to = this.store.appendMove(target, source, size);
-    // What stays as old as it was keeps its mark.
-    const keepsMark = head === 'move' && this.cap.isOfNode && from.isTouched(offset);
+    const reads = this.cap.isOfNode ? from.readsOf(offset) - spentReads : 0;
     this.commands.move(to, source, this.store.tagOf(view), size);
-    if (keepsMark) this.store.table.touch(to);
+    if (reads > 0) this.store.table.touch(to, reads);
     this.movedBytesTotal += size;
     return true;
   }

@@ -5,7 +5,8 @@
  * moves to the open segment and loses its mark, another one ends (compare Segcache, NSDI 2021). One bit a record, whole
  * segments come free, and what was read again stays. A value of many records is in use while its first one is touched or young, which is
  * written anew with each change; segments with more of that than may be moved are passed over. Collections without a time to live stay where they
- * are as long as any sealed segment has something else (lasting-segments.ts).
+ * are as long as any sealed segment has something else (lasting-segments.ts). In ecc mode reads are counted, and records that were never
+ * read leave earlier than others (probation.ts).
  *
  * `ttl` looks at some records at a random place of the index and ends the one that expires first, as Redis does; when none of them expires, it
  * reads the segment with the soonest expiry.
@@ -29,6 +30,7 @@ import type { LocationCommands } from '../location-commands.js';
 import type { MemoryCap } from './memory-cap.js';
 import type { PartitionStore } from '../partition-store.js';
 import type { Placement } from '../placement.js';
+import { Probation } from './probation.js';
 import {
   isNumbered,
   RECORD_BUCKET,
@@ -87,6 +89,7 @@ export class Evictor {
   private readonly cleaner: Cleaner;
   private readonly values: Values;
   private readonly partialDeletes: PartialDeletes;
+  private readonly probation = new Probation();
   private readonly view = new RecordView();
   private readonly cursor = new IndexCursor();
   /** The segment that `lru` empties, by number and serial; 0 for none. */
@@ -138,6 +141,8 @@ export class Evictor {
         spared.passed = undefined;
         continue;
       }
+      // Memory is coming free, and this segment may need more moves than are left: the next step takes it.
+      if (this.cap.isReleasing && this.offset === 0 && segment.liveBytes > mostTouched - spared.touched) return 0;
       // Under a cap of the node, no more is moved at once than the log has room for (memory-reserve.ts); the next call goes on there.
       const mostHeadless = this.cap.isLimited ? Infinity : segment.length;
       // What this call has spared already is not spared again: each round would hold a block until its release is committed.
@@ -152,6 +157,25 @@ export class Evictor {
       if (bytes > 0 || segment.liveBytes > 0) return bytes;
       this.finish(segment);
     }
+  }
+
+  /**
+   * In ecc mode, evicts the rest of the segment that `evictColdest` has begun. Otherwise cleaning would take it for its dead bytes, and move
+   * records that nobody has read to a protected segment. Returns the bytes that are dead now.
+   * @param freedBytes what this step has evicted so far; a large value may have freed enough.
+   */
+  finishSegment(freedBytes: number, mostTouched: number): number {
+    const segment = this.currentSegment();
+    if (!this.cap.isOfNode || freedBytes === 0 || segment === undefined || this.offset === 0) return 0;
+    const spared: Spared = { touched: 0, headless: 0, kept: 0, passed: new Set() };
+    let freed = 0;
+    while (freedBytes + freed < 2 * segment.length && !this.values.remains.isDue) {
+      const bytes = this.endNextIn(segment, spared, mostTouched, segment.length);
+      if (bytes <= 0) break;
+      freed += bytes;
+    }
+    if (segment.liveBytes === 0) this.finish(segment);
+    return freed;
   }
 
   /**
@@ -236,9 +260,10 @@ export class Evictor {
         continue;
       }
       const isInUse = this.isInUse(segment, offset, view);
-      const maySpare = isInUse && spared.touched < mostTouched;
+      const maySpare = isInUse && spared.touched < mostTouched && this.isWithinDebt;
       if (maySpare && this.spare(segment, offset, view)) {
         spared.touched += view.sizeBytes;
+        this.probation.onSpared(view.sizeBytes);
       } else if (maySpare && this.cap.isReleasing) {
         return this.stopAt(offset);
       } else if (isInUse && this.isPart(view) && spared.passed !== undefined) {
@@ -248,6 +273,7 @@ export class Evictor {
         // A bucket whose collection has ended by its head.
         if (segment.isLive(offset)) this.offset = offset;
         if (!isLastResort && !this.cap.isLimited) this.lasting.onOtherEvicted(bytes);
+        this.probation.onEvicted(bytes);
         return bytes;
       } else {
         spared.kept += view.sizeBytes;
@@ -258,7 +284,13 @@ export class Evictor {
     return 0;
   }
 
+  private get isWithinDebt(): boolean {
+    const { layout, writtenBytes } = this.store.table;
+    return !this.cap.isOfNode || this.probation.maySpare(layout.sizeAtBytes(writtenBytes));
+  }
+
   private begin(segment: Segment): void {
+    this.probation.onBegun(segment);
     this.segmentNumber = segment.number;
     this.segmentSerial = segment.serial;
     this.lasting.begunAt = this.store.table.opened;
@@ -319,7 +351,9 @@ export class Evictor {
   private nextAmong(isLastResort: boolean, isOffered: (segment: Segment) => boolean): Segment | undefined {
     // Under a cap of its own, a store makes room by what is here.
     if (this.cap.isLimited) return this.oldestSealed((segment) => segment.isCleanable && isOffered(segment));
-    const oldest = this.oldestSealed(isOffered);
+    const isOnProbation = (segment: Segment): boolean => !segment.isProtected && isOffered(segment);
+    const prefersProbation = this.cap.isOfNode && this.probation.isNext;
+    const oldest = (prefersProbation ? this.oldestSealed(isOnProbation) : undefined) ?? this.oldestSealed(isOffered);
     if (oldest === undefined || this.mayEmpty(oldest)) return oldest;
     return isLastResort
       ? this.oldestSealed((segment) => isOffered(segment) && this.cap.frees(segment.number))
@@ -352,8 +386,9 @@ export class Evictor {
     return this.cap.isLimited ? a.serial < b.serial : isColder(a, b);
   }
 
-  /** Moves a record that is in use to where new ones go. False if there is no room. */
+  /** Moves a record that is in use out of the segment that is being emptied. False if there is no room. */
   private spare(segment: Segment, offset: number, view: RecordView): boolean {
+    if (this.cap.isOfNode && !segment.isProtected) return this.cleaner.moveRecord(segment, offset, view, 'move', 1);
     return this.cleaner.moveRecord(segment, offset, view, this.cap.isLimited ? 'move' : 'write');
   }
 
@@ -366,6 +401,8 @@ export class Evictor {
     const head = table.get(segmentOf(location));
     if (head.isTouched(offsetOf(location))) return true;
     if (!this.isPart(view)) return false;
+    // The first record has passed probation, and the others follow it.
+    if (this.cap.isOfNode && head.isProtected && !segment.isProtected) return true;
     // Nearer to the newest ones than to this one.
     if (this.cap.isLimited) return 2 * head.serial > segment.serial + table.opened;
     return 2 * head.usedAt > segment.usedAt + table.pool.openings;

@@ -45,16 +45,16 @@ export class LastingSegments {
     this.serials.set(number, serial);
   }
 
-  /** When that was last used which would be evicted next; Infinity: there is nothing. */
+  /** The rank of the segment that would be evicted next; Infinity: there is nothing. */
   get coldestAt(): number {
     const { coldest } = this.table;
-    if (coldest === undefined || !this.has(coldest)) return coldest?.usedAt ?? Infinity;
+    if (coldest === undefined || !this.has(coldest)) return coldest?.rank ?? Infinity;
     let other: Segment | undefined;
     for (const segment of this.table.all()) {
       if (segment.state === 'sealed' && !this.has(segment) && (other === undefined || isColder(segment, other)))
         other = segment;
     }
-    return other?.usedAt ?? AFTER_ALL_OTHERS + coldest.usedAt;
+    return other?.rank ?? AFTER_ALL_OTHERS + coldest.rank;
   }
 
   /** In ecc mode, something else has been evicted. Once there is enough of that, the coldest segment comes up again, to be moved. */

@@ -112,7 +112,7 @@ export class Room {
       if (bytes === 0) break;
       freed += bytes;
     }
-    return freed;
+    return freed + this.parts.evictor.finishSegment(freed, mostMoved - cleaner.movedBytes);
   }
 
   private evict(isLastResort = false, mostTouched?: number): number {
