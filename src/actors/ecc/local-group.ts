@@ -193,7 +193,7 @@ export class LocalGroup implements GroupPort {
       const primary = this.services[position]?.primary;
       if (holds.isEmpty || primary?.serving !== true) continue;
       const { store } = primary;
-      holds.upkeep(store.cap.isLimited && store.cap.policy === 'lru' ? (tag) => store.touchTag(tag) : undefined);
+      holds.upkeep(store.cap.policy === 'lru' ? (tag) => store.touchTag(tag) : undefined);
     }
   }
 
