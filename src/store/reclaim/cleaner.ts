@@ -33,8 +33,6 @@ const SMALL_STORE_DENSE = 0.75;
 const SMALL_STORE_DEAD_SEGMENTS = { least: 3 / 16, most: 2 };
 /** Free numbers below the highest segment leave stripes partly empty. Compaction begins when they exceed this share of the segments. */
 const GAP_SHARE = 1 / 64;
-/** While there are writes, this many further gaps are left for new segments to fill. */
-const GAPS_WHILE_BUSY = 3;
 /** A segment with a smaller share of dead bytes is not worth the moves. The gap at its end is none: it would come again. */
 const MIN_DEAD_SHARE = 1 / 32;
 /** What looking at a record costs, counted in bytes moved. */
@@ -105,12 +103,12 @@ export class Cleaner {
   }
 
   /**
-   * Whether `compact` is worth its moves although memory is not short. Near the memory limit, writes fill the gaps that eviction leaves.
-   * Takes time in proportion to the number of segments.
+   * Whether `compact` is worth its moves although memory is not short. Takes time in proportion to the number of segments.
+   * @param toleratedGaps free numbers that writes are expected to fill
    */
-  needsCompaction(isAtRest: boolean): boolean {
+  needsCompaction(toleratedGaps: number): boolean {
     const { table } = this.store;
-    if (table.droppedCount > 0 || !this.cap.mayClean || !(isAtRest || this.cap.isAmple)) return false;
+    if (table.droppedCount > 0 || !this.cap.mayClean) return false;
     const highest = this.highestSealed;
     if (highest === undefined) return false;
     let gaps = 0;
@@ -118,7 +116,7 @@ export class Cleaner {
       if (table.maybe(number) === undefined) gaps++;
     }
     const fullSegments = table.writtenBytes / highest.sizeBytes;
-    return gaps > fullSegments * GAP_SHARE + (isAtRest ? 0 : GAPS_WHILE_BUSY);
+    return gaps > fullSegments * GAP_SHARE + toleratedGaps;
   }
 
   /**

@@ -53,7 +53,7 @@ test('stripes are compacted without a memory limit', async () => {
   await cluster.executeAll(MANY_KEYS.map(set), 2_000, () => undefined);
   // The newest values stay. They lie in the highest segments, which have no dead bytes and are never cleaned.
   await cluster.executeAll(MANY_KEYS.slice(0, -SURVIVORS).map(del), 2_000, () => undefined);
-  await cluster.scheduler.advance(10_000);
+  await cluster.scheduler.advance(15_000);
   expect(sumOf('parity') / sumOf('live')).toBeLessThan(0.6);
   const before = logged();
   await cluster.scheduler.advance(20_000);

@@ -8,6 +8,7 @@ import { errorFields, type Logger } from '../../../base/log.js';
 import { packedAnew, type Repacking, storeAnew } from '../../../store/repacking.js';
 import type { ReliefTerms, WantedSegment } from '../../../store/reclaim/reclaim.js';
 import type { SegmentRebuilder } from '../ports.js';
+import { StripeCompaction } from './stripe-compaction.js';
 import type { PartitionClock } from '../../../store/log-clock.js';
 
 /** Work on expired values, cleaning and a lowered cap in one go: a pause of about a millisecond. */
@@ -18,8 +19,6 @@ const REPACKING_BYTES = 512 * 1024;
 const ASKED_MS = 50;
 /** Members that are short are asked so often how they stand, though nothing is written. */
 const STANDING_NEWS_MS = 100;
-/** A partition that is being written to is checked for partly empty stripes at this interval. */
-const COMPACTION_CHECK_MS = 1_000;
 const FOR_MEMBERS: ReliefTerms = { isLastResort: true, isForMembers: true };
 
 export interface PartitionUpkeepParts extends Omit<UpkeepElsewhereParts, 'mayChange'> {
@@ -42,6 +41,7 @@ export class PartitionUpkeep {
   private readonly parts: PartitionUpkeepParts;
   private readonly elsewhere: UpkeepElsewhere;
   private readonly rest: ShrinkAtRest;
+  private readonly compaction: StripeCompaction;
   /** Where the log ended when it had looked through everything: who takes over before that is committed may find older values. */
   private lookedThroughIndex = 0;
   /** What has been told of making room. */
@@ -49,11 +49,11 @@ export class PartitionUpkeep {
   private toldEvicted = 0;
   /** When something was last given up for members that are full: news from before say nothing of it. */
   private helpedAtMs = Number.MIN_SAFE_INTEGER;
-  private nextCompactionMs = Number.MIN_SAFE_INTEGER;
 
   constructor(parts: PartitionUpkeepParts) {
     this.parts = parts;
     this.rest = new ShrinkAtRest(parts.primary, parts.scheduler);
+    this.compaction = new StripeCompaction(parts);
     this.elsewhere = new UpkeepElsewhere({ ...parts, mayChange: () => this.mayChange });
   }
 
@@ -76,22 +76,12 @@ export class PartitionUpkeep {
     this.repack();
     if (this.rest.isDue) this.rest.onShrunk(this.parts.change(() => this.rest.shrink()).index);
     const { store } = this.parts.primary;
-    if (this.isTimeToCompact) this.parts.change(() => store.cleaner.compact(BUDGET_BYTES));
+    this.compaction.step();
     if (store.owesCleaning) this.parts.change(() => store.catchUp(STEP_BYTES));
     const nowMs = this.parts.clock.timeMs();
     if (this.parts.clock.maybeLogTime(nowMs)) this.parts.onChanged();
     if (!store.expirer.isDueAt(nowMs) && !store.hasToEvict) return store.owesCleaning;
     return this.parts.change(() => store.tick(nowMs, STEP_BYTES)).index > 0 || store.owesCleaning;
-  }
-
-  /** Whether stripes are to be compacted although writes go on. At rest, `ShrinkAtRest` does that. */
-  private get isTimeToCompact(): boolean {
-    const { primary, scheduler } = this.parts;
-    const nowMs = scheduler.nowMs();
-    if (nowMs < this.nextCompactionMs || !this.rest.isPending || primary.memory.isReleasing) return false;
-    const isNeeded = primary.store.cleaner.needsCompaction(false);
-    if (!isNeeded) this.nextCompactionMs = nowMs + COMPACTION_CHECK_MS;
-    return isNeeded;
   }
 
   private tellRoom(): void {
@@ -161,8 +151,8 @@ const REST_MS = 500;
 const BUDGET_BYTES = 256 * 1024;
 
 /**
- * Gives memory back where nobody writes any more, since cleaning otherwise goes along with writes: dead records first, then partly empty
- * stripes, then open segments much larger than what lives in them, for whose growth every member keeps room. One segment at a time, since a release has a place in the
+ * Gives memory back where nobody writes any more, since cleaning otherwise goes along with writes: dead records first, then open segments
+ * much larger than what lives in them, for whose growth every member keeps room. One segment at a time, since a release has a place in the
  * log of every member.
  */
 class ShrinkAtRest {
@@ -175,11 +165,6 @@ class ShrinkAtRest {
   constructor(primary: LedPartition, scheduler: Scheduler) {
     this.primary = primary;
     this.scheduler = scheduler;
-  }
-
-  /** Whether the partition has changed since there was last nothing to gain. */
-  get isPending(): boolean {
-    return this.restsSinceMs !== Infinity;
   }
 
   /** Whether it is time to `shrink`. To be called often. */
@@ -196,9 +181,7 @@ class ShrinkAtRest {
   /** A change, if there is anything to gain. */
   shrink(): void {
     const { cleaner } = this.primary.store;
-    if (cleaner.stepInOne(BUDGET_BYTES)) return;
-    if (cleaner.needsCompaction(true) && cleaner.compact(BUDGET_BYTES)) return;
-    cleaner.vacateOpen(BUDGET_BYTES);
+    if (!cleaner.stepInOne(BUDGET_BYTES)) cleaner.vacateOpen(BUDGET_BYTES);
   }
 
   /** @param index of the change; 0: there was nothing to gain */

@@ -1,0 +1,61 @@
+/**
+ * Decides when a primary compacts stripes although memory is not short (docs/storage.md). New segments take the lowest free numbers, so
+ * writes fill gaps for nothing: compaction is for the gaps that the current rate of writes leaves open.
+ */
+import type { Scheduler } from '../../runtime/scheduler.js';
+import type { LedPartition } from '../replica.js';
+
+const CHECK_INTERVAL_MS = 3_000;
+/** Cleaning opens and closes this many gaps as a matter of course while there are writes. */
+const GAPS_WHILE_BUSY = 3;
+/** Bytes that one step moves: a pause of about a millisecond. */
+const STEP_BYTES = 256 * 1024;
+
+export interface StripeCompactionDeps {
+  readonly primary: LedPartition;
+  readonly scheduler: Scheduler;
+  /** Lets `work` change the partition; `index` is 0 if it has not. */
+  change(work: () => void): { readonly index: number };
+}
+
+/** The partition when the current interval began. */
+interface IntervalStart {
+  readonly atMs: number;
+  readonly index: number;
+  readonly opened: number;
+}
+
+export class StripeCompaction {
+  private readonly deps: StripeCompactionDeps;
+  private start: IntervalStart | undefined;
+  /** Set while compaction is under way. */
+  private toleratedGaps: number | undefined;
+
+  constructor(deps: StripeCompactionDeps) {
+    this.deps = deps;
+  }
+
+  /** To be called often, while the partition may be changed. */
+  step(): void {
+    const { primary, scheduler } = this.deps;
+    const start = (this.start ??= this.now());
+    if (scheduler.nowMs() - start.atMs < CHECK_INTERVAL_MS || primary.memory.isReleasing) return;
+    this.toleratedGaps ??= primary.lastIndex === start.index ? 0 : this.gapsForWrites(start.opened);
+    const { cleaner } = primary.store;
+    if (cleaner.needsCompaction(this.toleratedGaps) && this.deps.change(() => cleaner.compact(STEP_BYTES)).index > 0)
+      return;
+    this.toleratedGaps = undefined;
+    this.start = this.now();
+  }
+
+  /** Near the memory limit eviction keeps gaps open on purpose, and compacts by itself when it has to. */
+  private gapsForWrites(openedBefore: number): number {
+    const { cap, partition } = this.deps.primary.store;
+    return cap.isAmple ? GAPS_WHILE_BUSY + partition.table.opened - openedBefore : Infinity;
+  }
+
+  private now(): IntervalStart {
+    const { primary, scheduler } = this.deps;
+    return { atMs: scheduler.nowMs(), index: primary.lastIndex, opened: primary.store.partition.table.opened };
+  }
+}
