@@ -1,5 +1,4 @@
 /** Runs a node in the foreground: starts it, tells a person what it waits for, stops it on a signal. */
-import { setFlagsFromString } from 'node:v8';
 import type { EccReport } from '../actors/data/data-plane.js';
 import type { Code } from '../cluster/code-layout.js';
 import { reportMap } from '../cluster/map-report.js';
@@ -13,14 +12,6 @@ import { programName } from './program.js';
 import { isOrphan } from './supervised-node.js';
 import { standardWriter } from '../system/line-writer.js';
 import { exitBySignal, handleStopSignals } from '../system/stop-signals.js';
-
-/**
- * How much of the heap's size may be new, in percent, before V8 marks all of it. Buffers outside of the heap count as well, and those that
- * requests come in are soon many times the heap's 20 MiB: by itself V8 marks three to ten times a second under load with large values, and each time it
- * drops the compiled code of functions that do not live long. 500 is no faster; nor are one thread for scavenges, a larger young generation and
- * `--always-sparkplug`. A smaller `--interrupt-budget` compiles most of the code at once, and stalls clients while nodes restart.
- */
-const HEAP_GROWTH_PERCENT = 200;
 
 /**
  * Resolves when the node has been stopped: by a signal, by `cluster stop`, or because it was asked to restart, which its supervisor sees to. Rejects when
@@ -56,8 +47,6 @@ export async function runNode(options: NodeOptions, say: (line: string) => void)
     };
     const { node, closeLog } = await startNode(options, listener, programName());
     running = node;
-    // Not before the control thread has loaded: with any flag changed, V8 refuses the code that Node brings along compiled, and what it has cached.
-    setFlagsFromString(`--heap-growing-percent=${HEAP_GROWTH_PERCENT}`);
     try {
       const { nodeId, clientListen, dataFolder } = node.config;
       say(`${nodeId} listens on ${clientListen}, data in ${dataFolder}`);

@@ -361,6 +361,7 @@ export class Node {
         process.kill(process.pid, 'SIGKILL');
       },
     });
+    this.memory.limitHeaps();
     await this.plane.persistence?.start();
     this.logger.info(
       { mode: config.mode, client: config.clientListen, control: config.controlListen, data: config.dataFolder },

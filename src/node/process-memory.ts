@@ -6,6 +6,7 @@ import { BufferPool } from '../base/buffer-pool.js';
 import type { Logger } from '../base/log.js';
 import { SlabPool } from '../store/slab-pool.js';
 import { type Allocator, loadAllocator } from '../system/allocator.js';
+import { HeapLimits } from '../system/heap-limits.js';
 import { IdleCollector, PROCESS_METERS, type ProcessMeters } from '../system/idle-collector.js';
 
 const PERIOD_MS = 1_000;
@@ -25,6 +26,7 @@ export class ProcessMemory {
   private readonly allocator: NodeAllocator | undefined;
   private readonly meters: ProcessMeters;
   private readonly collector: IdleCollector;
+  private heapLimits: HeapLimits | undefined;
   private releasedAtMs: number;
   private periodsUntilTrim = TRIM_PERIODS;
 
@@ -36,8 +38,14 @@ export class ProcessMemory {
     this.releasedAtMs = meters.nowMs();
   }
 
+  /** To be called once all threads of the node have started. */
+  limitHeaps(): void {
+    this.heapLimits = new HeapLimits();
+  }
+
   /** To be called several times a second, from a timer that fires anyway. */
   maybeRelease(): void {
+    this.heapLimits?.check();
     const nowMs = this.meters.nowMs();
     if (nowMs - this.releasedAtMs < PERIOD_MS) return;
     this.releasedAtMs = nowMs;

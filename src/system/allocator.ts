@@ -27,8 +27,8 @@ const MODERATE_PRESSURE = 1;
 const MIB = 1024 ** 2;
 /** By default each thread gets an arena, and the holes in one are of no use to the others. */
 const ARENAS = 2;
-/** Buffers that carry a segment come from the heap, where they are reused without page faults. Larger ones are unmapped when freed. */
-const MMAP_THRESHOLD_BYTES = MIB;
+/** Buffers below this size come from the heap, where they are reused without page faults. Larger ones are unmapped when freed. */
+const MMAP_THRESHOLD_BYTES = 4 * MIB;
 /** The heap keeps this much free memory at its top between two calls of `trimHeap`. */
 const TRIM_THRESHOLD_BYTES = 16 * MIB;
 
