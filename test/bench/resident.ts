@@ -4,6 +4,7 @@
  * three times. That favours Valkey, because a real primary also has a replication backlog. Linux only. Options:
  *
  *   --only=kib,small,hashes    the workloads; with --compression they are sessions,rest (and html on request)
+ *   --phases=N                 runs only the first N phases of each workload
  *   --scale=1                  multiplies the number of keys
  *   --code=3+2                 RS(k,m) on k + m nodes
  *   --compression              starts the nodes with compression, and writes generated JSON values
@@ -11,6 +12,7 @@
  *   --soak=MINUTES --rate=N    loads, then overwrites N random keys per second (10,000) and prints a line every minute
  *   --failures                 loads, kills m nodes, overwrites a tenth of the keys, and restarts the nodes
  *   --rest=20                  seconds between the last write and the measurement
+ *   --pipeline=128             commands that each connection sends at a time
  *   --spread                   one connection to each node, instead of four connections to the first node
  *   --valkey=PROGRAM           by default valkey-server from PATH; "none" measures dcache alone
  *   --program=FILE             the bin/dcache of another build
@@ -43,6 +45,7 @@ interface Plan {
   readonly workloads: readonly Workload[];
   readonly scenario: Scenario;
   readonly restMs: number;
+  readonly pipeline: number;
   readonly json: boolean;
 }
 
@@ -52,6 +55,7 @@ function readPlan(): Plan {
   const { values: flags } = parseArgs({
     options: {
       only: { type: 'string' },
+      phases: { type: 'string' },
       scale: { type: 'string', default: '1' },
       code: { type: 'string', default: '3+2' },
       compression: { type: 'boolean', default: false },
@@ -60,6 +64,7 @@ function readPlan(): Plan {
       rate: { type: 'string' },
       failures: { type: 'boolean', default: false },
       rest: { type: 'string', default: '20' },
+      pipeline: { type: 'string', default: '128' },
       spread: { type: 'boolean', default: false },
       valkey: { type: 'string' },
       program: { type: 'string' },
@@ -74,7 +79,9 @@ function readPlan(): Plan {
   const samples = valueSources(flags.values).map((source) => sampleWorkload(source, scale));
   const generatedJson = samples.filter(({ name }) => name !== 'html');
   const byDefault = flags.values !== undefined ? samples : flags.compression ? generatedJson : standard;
-  const workloads = flags.only === undefined ? byDefault : choose(flags.only, [...standard, ...samples]);
+  const chosen = flags.only === undefined ? byDefault : choose(flags.only, [...standard, ...samples]);
+  const phases = flags.phases === undefined ? Infinity : Math.ceil(positive('phases', flags.phases));
+  const workloads = chosen.map((workload) => ({ ...workload, changes: workload.changes.slice(0, phases - 1) }));
   const scenario: Scenario =
     flags.soak !== undefined
       ? { type: 'soak', minutes: positive('soak', flags.soak), rate: positive('rate', flags.rate ?? '10000') }
@@ -91,6 +98,7 @@ function readPlan(): Plan {
     workloads: scenario.type === 'phases' ? workloads : workloads.slice(0, 1),
     scenario,
     restMs: 1000 * positive('rest', flags.rest),
+    pipeline: Math.ceil(positive('pipeline', flags.pipeline)),
     json: flags.json,
   };
 }
@@ -141,7 +149,7 @@ function measurementsOf(
 }
 
 async function runWorkload(plan: Plan, workload: Workload, signal: AbortSignal): Promise<Measurement[]> {
-  const { scenario, restMs } = plan;
+  const { scenario, restMs, pipeline } = plan;
   const cluster = new MeasuredCluster(plan.cluster);
   const rows: Measurement[] = [];
   let valkey: RedisServers | undefined;
@@ -149,7 +157,7 @@ async function runWorkload(plan: Plan, workload: Workload, signal: AbortSignal):
     await cluster.start(signal);
     if (scenario.type === 'phases' && scenario.valkey !== undefined)
       valkey = await startRedisServers(0, signal, undefined, [], scenario.valkey);
-    for await (const row of measurementsOf(plan, { cluster, restMs, signal }, workload, valkey)) {
+    for await (const row of measurementsOf(plan, { cluster, restMs, pipeline, signal }, workload, valkey)) {
       for (const line of [progressLine(row), ...errorLines(row)]) say(line);
       rows.push(row);
     }

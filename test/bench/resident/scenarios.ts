@@ -15,6 +15,7 @@ export interface Run {
   readonly cluster: MeasuredCluster;
   /** The time between the last write and the measurement. */
   readonly restMs: number;
+  readonly pipeline: number;
   readonly signal: AbortSignal;
 }
 
@@ -45,7 +46,7 @@ export async function* measurePhases(
     const addresses = Array.from({ length: VALKEY_CONNECTIONS }, () => `127.0.0.1:${valkey.ports[0]}`);
     const [sent, peakBytes] = await withPeak(
       () => valkey.pids,
-      () => send(addresses, phase.begin(), { count: phase.count }, run.signal),
+      () => send(addresses, phase.begin(), { pipeline: run.pipeline, count: phase.count }, run.signal),
     );
     const measurement = await measurePhase(run, phase);
     const residentBytes = residentBytesOf(valkey.pids);
@@ -66,7 +67,7 @@ export async function* measureSoak(
   for (let done = 0; done < minutes; done++) {
     const durationMs = Math.min(1, minutes - done) * MINUTE_MS;
     yield await measure({ ...run, restMs: 0 }, `minute ${Math.min(minutes, done + 1)}`, () =>
-      send(run.cluster.addresses, next, { durationMs, rate }, run.signal),
+      send(run.cluster.addresses, next, { pipeline: run.pipeline, durationMs, rate }, run.signal),
     );
   }
 }
@@ -86,7 +87,7 @@ export async function* measureFailures(run: Run, workload: Workload, failures: n
       return primaries.length > 0 && primaries.every((primary) => primary !== '' && !victims.includes(primary));
     });
     const count = Math.ceil(workload.load.count * OUTAGE_WRITE_SHARE);
-    const sent = await send(cluster.addresses, workload.overwrites(), { count }, signal);
+    const sent = await send(cluster.addresses, workload.overwrites(), { pipeline: run.pipeline, count }, signal);
     await Promise.all(victims.map((id) => processes.start(id)));
     await cluster.untilHealthy(signal);
     return sent;
@@ -94,7 +95,7 @@ export async function* measureFailures(run: Run, workload: Workload, failures: n
 }
 
 function measurePhase(run: Run, { name, count, begin }: Phase): Promise<Measurement> {
-  return measure(run, name, () => send(run.cluster.addresses, begin(), { count }, run.signal));
+  return measure(run, name, () => send(run.cluster.addresses, begin(), { pipeline: run.pipeline, count }, run.signal));
 }
 
 async function measure(

@@ -3,9 +3,9 @@ import { pause } from '../../../src/bench/run/stop-signals.js';
 import { RedisSocket, request } from '../../support/redis-socket.js';
 import type { Commands } from './workloads.js';
 
-const PIPELINE_DEPTH = 128;
-
 export interface SendLimits {
+  /** The commands that a connection sends before it waits for their replies. */
+  readonly pipeline: number;
   readonly count?: number;
   readonly durationMs?: number;
   /** Commands per second, over all connections. */
@@ -24,7 +24,7 @@ export interface Sent {
 export async function send(
   addresses: readonly string[],
   next: Commands,
-  { count = Infinity, durationMs = Infinity, rate = Infinity }: SendLimits,
+  { pipeline, count = Infinity, durationMs = Infinity, rate = Infinity }: SendLimits,
   signal: AbortSignal,
 ): Promise<Sent> {
   const startedAtMs = performance.now();
@@ -38,7 +38,7 @@ export async function send(
       while (sent < count && !signal.aborted) {
         const dueMs = (1000 * sent) / rate;
         if (Math.max(dueMs, elapsedMs()) >= durationMs) return;
-        const depth = Math.min(PIPELINE_DEPTH, count - sent, Math.ceil(rate / 100));
+        const depth = Math.min(pipeline, count - sent);
         const batch = Buffer.concat(Array.from({ length: depth }, () => request(...next())));
         sent += depth;
         if (dueMs > elapsedMs()) await pause(dueMs - elapsedMs(), signal);
