@@ -140,3 +140,17 @@ test('a node that is short of memory leaves a partition alone that it is only ta
   ).step();
   expect(memory.pressure).toBe('full');
 });
+
+test('with lru, a key that a near cache holds counts as read although nobody asks for it', async () => {
+  await start(20);
+  await all([set('held', 100), set('unread', 100)]);
+  const [held] = cluster.nodes.flatMap(({ side }) => side.holdable(bytes('held')) ?? []);
+  expect(held?.holds.promise({ recall: () => undefined }, held.tag)).toBeGreaterThan(0);
+  await cluster.scheduler.advance(600);
+  const stores = cluster.nodes
+    .flatMap(({ replicas }) => replicas)
+    .flatMap((replica) => [0, 1].flatMap((position) => replica.primary(position)?.store ?? []));
+  const isRead = (key: string): boolean =>
+    stores.some((store) => store.lookUp(bytes(key), 0) === 'hit' && store.entry.isTouched);
+  expect([isRead('held'), isRead('unread')]).toEqual([true, false]);
+});
