@@ -7,7 +7,7 @@ import type { Logger } from '../base/log.js';
 import { SlabPool } from '../store/slab-pool.js';
 import { type Allocator, loadAllocator } from '../system/allocator.js';
 import { HeapLimits } from '../system/heap-limits.js';
-import { IdleCollector, PROCESS_METERS, type ProcessMeters } from '../system/idle-collector.js';
+import { IdleCollector, PROCESS_METERS, type ProcessMeters, THREAD_METERS } from '../system/idle-collector.js';
 
 const PERIOD_MS = 1_000;
 /** Releasing this much takes about 15 ms. */
@@ -78,7 +78,7 @@ export function openProcessMemory(logger: Logger): ProcessMemory {
 /** Keeps the heap of a worker thread small. Returns a function that stops it. */
 export function collectWhenIdle(): () => void {
   const { allocator } = loadAllocator();
-  const collector = new IdleCollector(PROCESS_METERS, () => allocator?.collectGarbage());
+  const collector = new IdleCollector(THREAD_METERS, () => allocator?.collectGarbage());
   const timer = setInterval(() => collector.check(), 2 * PERIOD_MS).unref();
   return () => clearInterval(timer);
 }

@@ -1,7 +1,7 @@
-/** Shrinks V8's heap of one thread once the process is idle. V8 sizes it for throughput, and may keep that size for minutes. */
+/** Shrinks V8's heap of one thread once it is idle. V8 sizes it for throughput, and may keep that size for minutes. */
 import { getHeapStatistics } from 'node:v8';
 
-/** A process is idle between two checks if it uses less than this share of one CPU. Heartbeats alone take 2 to 4%. */
+/** A thread counts as idle between two checks if it uses less than this share of one CPU. Heartbeats alone take 2 to 4%. */
 const IDLE_CPU_SHARE = 0.1;
 const IDLE_MS = 3_000;
 /** A trickle of requests counts as idle and grows the heap. This interval limits collections to about 1% of a CPU then. */
@@ -11,12 +11,13 @@ const COLLECTED_GROWTH = 1 / 8;
 
 export interface ProcessMeters {
   nowMs(): number;
-  /** The CPU time of all threads. */
+  /** The CPU time so far that decides whether it is idle. */
   cpuMs(): number;
   /** The resident size of V8's heap in this thread, and of the buffers that it refers to. */
   heapBytes(): number;
 }
 
+/** For the main thread, which is idle when the whole process is. */
 export const PROCESS_METERS: ProcessMeters = {
   nowMs: () => performance.now(),
   cpuMs: () => {
@@ -27,6 +28,12 @@ export const PROCESS_METERS: ProcessMeters = {
     const { total_physical_size: heapBytes, external_memory: bufferBytes } = getHeapStatistics();
     return heapBytes + bufferBytes;
   },
+};
+
+/** For a worker thread, which may be idle in a busy process. */
+export const THREAD_METERS: ProcessMeters = {
+  ...PROCESS_METERS,
+  cpuMs: () => performance.eventLoopUtilization().active,
 };
 
 export class IdleCollector {
