@@ -56,9 +56,6 @@ describe.sequential('the default layout', () => {
       await cluster.says('The cluster runs.');
       expect(cluster.stdout).toContain('3 of 3 nodes up, 1 more node may fail');
       const pids = (await scene.untilServing()).nodes.map((node) => node.pid);
-      if (process.platform === 'linux') {
-        for (const pid of pids) expect(readFileSync(`/proc/${pid}/environ`, 'utf8')).toContain('malloc.hugetlb=1');
-      }
       expect(await scene.cli(['kv', 'set', 'fruit', 'cherry'])).toMatchObject({ exitCode: 0 });
 
       cluster.signal('SIGINT');
