@@ -79,6 +79,8 @@ export class MemoryCap {
   keepsLarge = false;
   /** As `MemoryRules.knowsCollections`. */
   knowsCollections = false;
+  /** True in ecc mode, where one replica decides for all. In raft mode each decides, and must agree with earlier releases. Set by `share`. */
+  isOfNode = false;
   private readonly store: PartitionStore;
   private limit = Infinity;
   /**
@@ -125,16 +127,12 @@ export class MemoryCap {
   /** Leaves it to `shared` how much there is, from now on. */
   share(shared: SharedMemory): void {
     this.shared = shared;
+    this.isOfNode = true;
   }
 
   /** Whether cleaning may go on now. */
   get mayClean(): boolean {
     return this.shared?.mayClean !== false;
-  }
-
-  /** ecc mode: one replica decides for all. In raft mode each does, those of earlier releases too, and all have to come to the same. */
-  get isOfNode(): boolean {
-    return this.shared !== undefined;
   }
 
   /** Whether something is coming free: there will be a place for moves then, if there is none now. */
