@@ -25,7 +25,9 @@ test.runIf(process.platform === 'linux').each(SHAPES)(
       }
       // RS(2,1) holds each value one and a half times.
       const heldBytes = VALUES * MIB * (shape.mode === 'ecc' ? 1.5 : 1);
-      const bound = residentBytesOf(scene.pids) - 0.85 * heldBytes;
+      const fullBytes = residentBytesOf(scene.pids);
+      expect(fullBytes).toBeGreaterThan(heldBytes);
+      const bound = fullBytes - 0.85 * heldBytes;
       await scene.until('all keys are deleted', async () => (await socket.ask('FLUSHALL')) === '+OK\r\n');
       socket.close();
       await scene.until('the nodes have shrunk', () => residentBytesOf(scene.pids) < bound);
