@@ -43,7 +43,7 @@ export interface CLibrary {
   addressOf(buffer: SharedArrayBuffer): bigint;
   madvise(address: bigint, length: number, advice: number): number;
   /** Tells V8 that memory is moderately scarce, for the heap of the calling thread. */
-  readonly notifyMemoryPressure?: (() => void) | undefined;
+  readonly notifyMemoryPressure?: ((onDone: () => void) => void) | undefined;
   /** Only glibc has these. */
   readonly heap?: GlibcHeap | undefined;
 }
@@ -53,6 +53,7 @@ export class Allocator implements SlabPages {
   private readonly releaseAdvice: number;
   private readonly hasHugePages: boolean;
   private readonly hugeSlabs = new WeakSet<SharedArrayBuffer>();
+  private isNotifying = false;
 
   constructor(library: CLibrary, platform: NodeJS.Platform) {
     const advice = RELEASE_ADVICE[platform];
@@ -80,7 +81,11 @@ export class Allocator implements SlabPages {
    * JavaScript can request stop the thread for 100 ms or more, and V8 may wait for minutes before it starts one by itself.
    */
   collectGarbage(): void {
-    this.library.notifyMemoryPressure?.();
+    const { notifyMemoryPressure } = this.library;
+    // The call waits in Node's thread pool, which a hung disk can fill. koffi throws once too many calls are waiting.
+    if (notifyMemoryPressure === undefined || this.isNotifying) return;
+    this.isNotifying = true;
+    notifyMemoryPressure(() => (this.isNotifying = false));
   }
 
   /** A node that is being rebuilt fills hundreds of MiB within seconds, and faulting in small pages takes longer than filling them. */
@@ -135,7 +140,7 @@ function bindCLibrary(koffi: typeof Koffi): CLibrary {
       const isolate: unknown = library.func(V8_CURRENT_ISOLATE, 'void *', [])();
       const notify = library.func(V8_MEMORY_PRESSURE, 'void', ['void *', 'int']);
       // V8 allows this call from another thread, and then works on its own stack. A synchronous call would run on koffi's.
-      return () => void notify.async(isolate, MODERATE_PRESSURE, () => undefined);
+      return (onDone: () => void) => void notify.async(isolate, MODERATE_PRESSURE, onDone);
     }),
   };
 }

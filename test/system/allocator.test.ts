@@ -53,6 +53,18 @@ test.runIf(process.platform === 'linux')('the kernel drops the released pages of
   expect(bytes.subarray(start + largestPage, end - largestPage).includes(1)).toBe(false);
 });
 
+test('requests for a collection do not pile up while the thread pool is stuck', () => {
+  const waiting: (() => void)[] = [];
+  const notifyMemoryPressure = (onDone: () => void): void => void waiting.push(onDone);
+  const library = { pageBytes: PAGE, addressOf: () => 0n, madvise: () => 0, notifyMemoryPressure };
+  const allocator = new Allocator(library, 'linux');
+  for (let i = 0; i < 1_000; i++) allocator.collectGarbage();
+  expect(waiting).toHaveLength(1);
+  waiting[0]?.();
+  allocator.collectGarbage();
+  expect(waiting).toHaveLength(2);
+});
+
 test('a missing package or an unknown system is reported, not thrown', () => {
   const missing = (): never => {
     throw new Error("Cannot find module 'koffi'\nRequire stack: ...");
