@@ -8,8 +8,7 @@
  * are as long as any sealed segment has something else (lasting-segments.ts). In ecc mode reads are counted, and records that were never
  * read leave earlier than others (probation.ts).
  *
- * `ttl` looks at some records at a random place of the index and ends the one that expires first, as Redis does; when none of them expires, it
- * reads the segment with the soonest expiry.
+ * `ttl` evicts the records that ttl-victims.ts chooses.
  *
  * In ecc mode bytes may be elsewhere, and a stand-in must not end what is newest because that alone is here. Which segment is next is decided
  * over all of them; if its bytes are elsewhere nothing is ended, `wantedElsewhere` names it, and `evictFrom` empties it once it has been
@@ -19,13 +18,11 @@
  * A fragment goes without its head, if that is elsewhere: the value then does not exist, and its other parts go when their turn comes.
  */
 import { LIMITS } from '../../base/limits.js';
-import { avalanche } from '../byte-hash.js';
 import type { Cleaner } from './cleaner.js';
 import type { PartialDeletes } from './expirer.js';
-import { IndexCursor } from '../hash-index.js';
 import { headOver } from '../hashes/bucket-records.js';
 import { LastingSegments } from './lasting-segments.js';
-import { type Location, locationAt, offsetOf, segmentOf, STANDARD_LAYOUT } from '../layout.js';
+import { locationAt, offsetOf, segmentOf, STANDARD_LAYOUT } from '../layout.js';
 import type { LocationCommands } from '../location-commands.js';
 import type { MemoryCap } from './memory-cap.js';
 import type { PartitionStore } from '../partition-store.js';
@@ -42,10 +39,9 @@ import {
 } from '../record.js';
 import type { Segment } from '../segment.js';
 import { isColder } from '../segment-table.js';
+import { TtlVictims } from './ttl-victims.js';
 import type { Values } from '../values.js';
 
-/** Records that one `ttl` eviction looks at. Redis takes 5 and a pool of 16. */
-const SAMPLES = 16;
 /** Touched records spared in one call before the next one goes all the same: the bound of a pause. */
 const MAX_SPARED_BYTES = 256 * 1024;
 /** Segments that one call passes over, at most: twice as many as the largest value fills. */
@@ -56,7 +52,6 @@ const IN_USE = -1;
 const LASTS = -2;
 /** To find that out counts as ending this part of it, so that budgets bound it too. */
 const LOOKED_THROUGH_SHARE = 1 / 16;
-const LOWEST_TAG = -(2 ** 31);
 const NO_NUMBERS: ReadonlySet<number> = new Set();
 /** A segment of which values have been ended by `ttl` is emptied if they made up at least this part of it. */
 const WORTH_EMPTYING_SHARE = 1 / 8;
@@ -91,14 +86,12 @@ export class Evictor {
   private readonly partialDeletes: PartialDeletes;
   private readonly probation = new Probation();
   private readonly view = new RecordView();
-  private readonly cursor = new IndexCursor();
+  private readonly ttl: TtlVictims;
   /** The segment that `lru` empties, by number and serial; 0 for none. */
   private segmentNumber = 0;
   private segmentSerial = 0;
   private offset = 0;
   private evictedTotal = 0;
-  /** Seeds the place of the next sample. */
-  private draws = 0;
 
   constructor({ partition, commands, cap, placement, cleaner, values, partialDeletes }: EvictorParts) {
     this.store = partition;
@@ -109,14 +102,15 @@ export class Evictor {
     this.cleaner = cleaner;
     this.values = values;
     this.partialDeletes = partialDeletes;
+    this.ttl = new TtlVictims(partition, cap, (view) => this.isEndable(view));
   }
 
   get position(): readonly number[] {
-    return [this.segmentNumber, this.segmentSerial, this.offset, this.draws];
+    return [this.segmentNumber, this.segmentSerial, this.offset, this.ttl.draws];
   }
 
   restore(position: readonly number[]): void {
-    [this.segmentNumber = 0, this.segmentSerial = 0, this.offset = 0, this.draws = 0] = position;
+    [this.segmentNumber = 0, this.segmentSerial = 0, this.offset = 0, this.ttl.draws = 0] = position;
   }
 
   /** Values ended since the store began. */
@@ -211,18 +205,18 @@ export class Evictor {
         return next === undefined || next.isRaw ? 0 : next.number;
       }
       case 'ttl':
-        return this.soonestElsewhere((segment) => this.mayEmpty(segment))?.number ?? 0;
+        return this.ttl.segmentElsewhere((segment) => this.mayEmpty(segment))?.number ?? 0;
     }
   }
 
   /** Ends a value that expires soon; returns the bytes that are dead now, 0 if no value expires. */
   evictSoonest(isLastResort: boolean): number {
-    const location = this.sampleSoonest() || this.findSoonest();
+    const location = this.ttl.next();
     if (location === 0) return 0;
     // Its segment is gone from here now: another value is chosen.
     if (!this.store.isReadable(location)) return this.evictSoonest(isLastResort);
     this.store.readAt(location, this.view);
-    const elsewhere = isLastResort ? undefined : this.soonestElsewhere();
+    const elsewhere = isLastResort ? undefined : this.ttl.segmentElsewhere();
     if (elsewhere !== undefined && elsewhere.soonestExpiryMs < this.view.expiresAtMs) return 0;
     this.evictedTotal++;
     return this.values.remove(this.store.tagOf(this.view), location, this.view, 'evict');
@@ -448,69 +442,5 @@ export class Evictor {
     }
     this.store.readAt(head, view);
     return this.partialDeletes.end(this.store.tagOf(view), head, view, 'evict');
-  }
-
-  private sampleSoonest(): Location {
-    const cursor = this.cursor;
-    const { index } = this.store;
-    let soonest = Infinity;
-    let location = 0;
-    let more = index.seek(cursor, avalanche(++this.draws)) || index.seek(cursor, LOWEST_TAG);
-    for (let sample = 0; sample < SAMPLES && more; sample++) {
-      if (this.store.table.get(segmentOf(cursor.location)).isRaw) {
-        this.store.readAt(cursor.location, this.view);
-        const { expiresAtMs } = this.view;
-        if (expiresAtMs > 0 && expiresAtMs < soonest && this.isEndable(this.view)) {
-          soonest = expiresAtMs;
-          location = cursor.location;
-        }
-      }
-      more = index.advance(cursor);
-    }
-    return location;
-  }
-
-  /** Of the segments whose bytes are elsewhere, the one with the soonest expiry by what is known of it. */
-  private soonestElsewhere(isOffered: (segment: Segment) => boolean = () => true): Segment | undefined {
-    if (this.cap.isLimited || this.store.table.droppedCount === 0) return undefined;
-    let soonest: Segment | undefined;
-    for (const segment of this.store.table.all()) {
-      if (segment.state !== 'sealed' || segment.isRaw) continue;
-      if (segment.soonestExpiryMs < (soonest?.soonestExpiryMs ?? Infinity) && isOffered(segment)) soonest = segment;
-    }
-    return soonest;
-  }
-
-  private findSoonest(): Location {
-    const passed = new Set<Segment>();
-    for (;;) {
-      let due: Segment | undefined;
-      for (const segment of this.store.table.all()) {
-        if (segment.isRaw && !passed.has(segment) && segment.soonestExpiryMs < (due?.soonestExpiryMs ?? Infinity))
-          due = segment;
-      }
-      if (due === undefined) return 0;
-      if (due.state === 'sealed' && !this.store.isIntact(due)) continue;
-      const location = this.soonestIn(due);
-      if (location !== 0) return location;
-      passed.add(due);
-    }
-  }
-
-  /** The record of a segment that expires first, 0 if none does; makes the segment's soonest expiry exact. */
-  private soonestIn(segment: Segment): Location {
-    let soonest = Infinity;
-    let [location, hasRemains] = [0, false];
-    for (let offset = 0; offset < segment.length; offset += this.view.sizeBytes) {
-      this.view.read(segment.bytes, offset);
-      const { expiresAtMs } = this.view;
-      if (expiresAtMs === 0 || expiresAtMs >= soonest || !segment.isLive(offset)) continue;
-      hasRemains ||= this.view.kind === RECORD_REMAINS;
-      if (!this.isEndable(this.view)) continue;
-      soonest = expiresAtMs;
-      location = locationAt(segment.number, offset);
-    }
-    if (!hasRemains) segment.soonestExpiryMs = soonest;
-    return location;
   }
 }

@@ -1,0 +1,101 @@
+/**
+ * Chooses the record that the `ttl` policy evicts. It samples records at a random place of the index and takes the one that expires
+ * first, as Redis does. If none of them has a TTL, it searches the segment with the earliest expiry.
+ */
+import { avalanche } from '../byte-hash.js';
+import { IndexCursor } from '../hash-index.js';
+import { type Location, locationAt, segmentOf } from '../layout.js';
+import type { PartitionStore } from '../partition-store.js';
+import { RECORD_REMAINS, RecordView } from '../record.js';
+import type { Segment } from '../segment.js';
+import type { MemoryCap } from './memory-cap.js';
+
+/** The number of records that one eviction samples. Redis takes 5 and a pool of 16. */
+const SAMPLES = 16;
+const LOWEST_TAG = -(2 ** 31);
+
+export class TtlVictims {
+  /** Seeds the place of the next sample. It is a part of the replicated state. */
+  draws = 0;
+  private readonly store: PartitionStore;
+  private readonly cap: MemoryCap;
+  private readonly isEvictable: (view: RecordView) => boolean;
+  private readonly view = new RecordView();
+  private readonly cursor = new IndexCursor();
+
+  /** @param isEvictable whether a value can be evicted through this record of it */
+  constructor(store: PartitionStore, cap: MemoryCap, isEvictable: (view: RecordView) => boolean) {
+    this.store = store;
+    this.cap = cap;
+    this.isEvictable = isEvictable;
+  }
+
+  /** Returns a record on this node that expires soon, or 0 if none has a TTL. */
+  next(): Location {
+    return this.sample() || this.search();
+  }
+
+  private sample(): Location {
+    const cursor = this.cursor;
+    const { index } = this.store;
+    let soonest = Infinity;
+    let location = 0;
+    let more = index.seek(cursor, avalanche(++this.draws)) || index.seek(cursor, LOWEST_TAG);
+    for (let sample = 0; sample < SAMPLES && more; sample++) {
+      if (this.store.table.get(segmentOf(cursor.location)).isRaw) {
+        this.store.readAt(cursor.location, this.view);
+        const { expiresAtMs } = this.view;
+        if (expiresAtMs > 0 && expiresAtMs < soonest && this.isEvictable(this.view)) {
+          soonest = expiresAtMs;
+          location = cursor.location;
+        }
+      }
+      more = index.advance(cursor);
+    }
+    return location;
+  }
+
+  /** Of the segments whose bytes are elsewhere, the one with the soonest expiry by what is known of it. */
+  segmentElsewhere(isOffered: (segment: Segment) => boolean = () => true): Segment | undefined {
+    if (this.cap.isLimited || this.store.table.droppedCount === 0) return undefined;
+    let soonest: Segment | undefined;
+    for (const segment of this.store.table.all()) {
+      if (segment.state !== 'sealed' || segment.isRaw) continue;
+      if (segment.soonestExpiryMs < (soonest?.soonestExpiryMs ?? Infinity) && isOffered(segment)) soonest = segment;
+    }
+    return soonest;
+  }
+
+  private search(): Location {
+    const passed = new Set<Segment>();
+    for (;;) {
+      let due: Segment | undefined;
+      for (const segment of this.store.table.all()) {
+        if (segment.isRaw && !passed.has(segment) && segment.soonestExpiryMs < (due?.soonestExpiryMs ?? Infinity))
+          due = segment;
+      }
+      if (due === undefined) return 0;
+      if (due.state === 'sealed' && !this.store.isIntact(due)) continue;
+      const location = this.soonestIn(due);
+      if (location !== 0) return location;
+      passed.add(due);
+    }
+  }
+
+  /** The record of a segment that expires first, 0 if none does; makes the segment's soonest expiry exact. */
+  private soonestIn(segment: Segment): Location {
+    let soonest = Infinity;
+    let [location, hasRemains] = [0, false];
+    for (let offset = 0; offset < segment.length; offset += this.view.sizeBytes) {
+      this.view.read(segment.bytes, offset);
+      const { expiresAtMs } = this.view;
+      if (expiresAtMs === 0 || expiresAtMs >= soonest || !segment.isLive(offset)) continue;
+      hasRemains ||= this.view.kind === RECORD_REMAINS;
+      if (!this.isEvictable(this.view)) continue;
+      soonest = expiresAtMs;
+      location = locationAt(segment.number, offset);
+    }
+    if (!hasRemains) segment.soonestExpiryMs = soonest;
+    return location;
+  }
+}
