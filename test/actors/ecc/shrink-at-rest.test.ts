@@ -42,20 +42,48 @@ test('memory of deleted values comes back though nobody writes any more, and the
   expect(logged()).toBe(before);
 });
 
-const SURVIVORS = 1_500;
-const MANY_KEYS = Array.from({ length: 4 * SURVIVORS }, (_, i) => new TextEncoder().encode(`key ${i}`));
+const BATCH = 6_000;
 const sumOf = (part: 'live' | 'parity'): number =>
   cluster.nodes.reduce((sum, { side }) => sum + (side.storeStats.bytesFor[part] ?? 0), 0);
 
-test('stripes are compacted without a memory limit', async () => {
+async function executeInBatches(requests: readonly KvRequest[]): Promise<void> {
+  for (let from = 0; from < requests.length; from += BATCH) {
+    await cluster.executeAll(requests.slice(from, from + BATCH), 2_000, () => undefined);
+  }
+}
+
+/**
+ * Position 0 keeps its older half and position 1 its newer half. No segment needs cleaning then, but every stripe is half empty, and
+ * parity is as large as the live data instead of half of it.
+ */
+async function startWithHalfEmptyStripes(keyCount: number): Promise<void> {
   cluster = new VirtualNodes(3);
   await cluster.tellMap(5, newMap(2, 1));
-  await cluster.executeAll(MANY_KEYS.map(set), 2_000, () => undefined);
-  // The newest values stay. They lie in the highest segments, which have no dead bytes and are never cleaned.
-  await cluster.executeAll(MANY_KEYS.slice(0, -SURVIVORS).map(del), 2_000, () => undefined);
+  const keys = Array.from({ length: keyCount }, (_, i) => new TextEncoder().encode(`large ${i}`));
+  await executeInBatches(keys.map(set));
+  const stores = cluster.nodes.flatMap(({ replicas }) =>
+    replicas.flatMap((replica) => replica.primary(0)?.store ?? []),
+  );
+  const isAtPosition0 = (key: Uint8Array): boolean => stores.some((store) => store.lookUp(key, 0) === 'hit');
+  await executeInBatches(keys.filter((key, i) => isAtPosition0(key) === i >= keyCount / 2).map(del));
+}
+
+test('stripes are compacted without a memory limit, and then all is at rest', async () => {
+  await startWithHalfEmptyStripes(24_000);
   await cluster.scheduler.advance(15_000);
   expect(sumOf('parity') / sumOf('live')).toBeLessThan(0.6);
   const before = logged();
   await cluster.scheduler.advance(20_000);
   expect(logged()).toBe(before);
+});
+
+test('stripes are compacted while writes go on', async () => {
+  await startWithHalfEmptyStripes(24_000);
+  // Small writes reach every partition five times a second, and fill none of the gaps.
+  const trickle = KEYS.slice(0, 60).map((key) => ({ ...set(key), value: new Uint8Array(1) }));
+  for (let round = 0; round < 75; round++) {
+    await executeInBatches(trickle);
+    await cluster.scheduler.advance(200);
+  }
+  expect(sumOf('parity') / sumOf('live')).toBeLessThan(0.7);
 });
