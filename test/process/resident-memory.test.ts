@@ -12,6 +12,7 @@ const SHAPES: readonly ClusterShape[] = [
   { mode: 'ecc', nodes: 3 },
 ];
 
+// The test reads /proc, which only Linux has.
 test.runIf(process.platform === 'linux').each(SHAPES)(
   'nodes of $mode mode shrink when their values are deleted',
   (shape) =>

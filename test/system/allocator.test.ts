@@ -40,6 +40,7 @@ describe('advice to the kernel', () => {
   });
 });
 
+// Only Linux guarantees that released pages read as zeros.
 test.runIf(process.platform === 'linux')('the kernel drops the released pages of a slab, and no others', () => {
   const { allocator, problem } = loadAllocator();
   expect(problem).toBeUndefined();
