@@ -4,11 +4,15 @@ import { getHeapSpaceStatistics, setFlagsFromString } from 'node:v8';
 /**
  * By how much the old generation may grow, in percent, before V8 marks all of it. Buffers outside the heap count as well, and those of
  * requests are soon many times the heap's 20 MiB: by default V8 marks three to ten times a second under load with large values, and each
- * time it drops the compiled code of short-lived functions. With 100, writes of 1 MB take a quarter more CPU time. 500 is no faster; nor are one thread for scavenges, a larger young generation
- * and `--always-sparkplug`. A smaller `--interrupt-budget` compiles most of the code at once, and stalls clients while nodes restart.
+ * time it drops the compiled code of short-lived functions. With 100, writes of 1 MB take a quarter more CPU time. 500 is no faster; nor
+ * are one thread for scavenges, a larger young generation and `--always-sparkplug`. A smaller `--interrupt-budget` compiles most of the
+ * code at once, and stalls clients while nodes restart.
  */
 const HEAP_GROWTH_PERCENT = 200;
-/** Both semi-spaces together. V8 would let them grow to 32 MiB, and to more in later versions, along with the dead buffers in them. */
+/**
+ * Growth is stopped once both semi-spaces together have this size. V8 may double them again between two checks, so 16 MiB is common. By
+ * itself it grows them to 32 MiB or more, and dead buffers stay resident with them.
+ */
 const YOUNG_GENERATION_BYTES = 8 * 1024 ** 2;
 /** The measured size is a few pages off the capacity. */
 const FULL_SHARE = 0.75;
