@@ -360,7 +360,8 @@ export class ShardStore implements DataPlane, DataLinkHandler {
         this.maybeOpenGroups();
         return;
       case 'connection-refused':
-        return; // counted by the node
+      case 'discovery':
+        return; // handled by the node
       case 'obstacle':
         return this.router.onObstacle(event.message);
       case 'committed':

@@ -8,6 +8,7 @@ const KINDS = {
   httpListen: 'for HTTP',
   redisListen: 'for Redis clients',
   redisClusterListen: 'for clients of Redis Cluster',
+  sentinelListen: 'for Sentinel clients',
 } as const;
 
 /** Of the default layout; empty where none of its other ports is named. */

@@ -51,6 +51,7 @@ export async function runNode(options: NodeOptions, say: (line: string) => void)
       const { nodeId, clientListen, dataFolder } = node.config;
       say(`${nodeId} listens on ${clientListen}, data in ${dataFolder}`);
       if (node.redisAddress !== '') say(`${nodeId} serves Redis clients on ${node.redisAddress}`);
+      if (node.sentinelAddress !== '') say(`${nodeId} serves Sentinel clients on ${node.sentinelAddress}`);
       narrate.begin(node.config.ecc);
       const why = await Promise.race([stopSignal.received, asked, failed]);
       const withAll = why === 'stopped';

@@ -1,4 +1,4 @@
-/** The default layout of a cluster on one machine: place i = 1, 2, ... has node id n<i> and ports 7100+i, 7200+i, 7300+i, 7400+i, 7500+i, 7600+i. */
+/** The default layout of a cluster on one machine: place i = 1, 2, ... has node id n<i> and ports 7100+i, 7200+i, 7300+i, 7400+i, 7500+i, 7600+i, 7700+i. */
 import { assert } from '../base/assert.js';
 import type { Mode, NodeId } from '../base/ids.js';
 import type { Founder } from './speaker.js';
@@ -10,6 +10,7 @@ const DATA = 200;
 const HTTP = 300;
 const REDIS = 400;
 const REDIS_CLUSTER = 500;
+const SENTINEL = 600;
 
 /** The port for clients of n1 is the one behind it. Another cluster on the machine begins elsewhere (`--base-port`). */
 export const BASE_PORT = 7100;
@@ -30,6 +31,7 @@ export interface Place {
   readonly httpListen: string;
   readonly redisListen: string;
   readonly redisClusterListen: string;
+  readonly sentinelListen: string;
 }
 
 /** @param number 1..MAX_PLACES */
@@ -43,6 +45,7 @@ export function place(number: number, basePort = BASE_PORT): Place {
     httpListen: at(HTTP),
     redisListen: at(REDIS),
     redisClusterListen: at(REDIS_CLUSTER),
+    sentinelListen: at(SENTINEL),
   };
 }
 

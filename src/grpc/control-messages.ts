@@ -1,27 +1,91 @@
 /**
- * Heartbeats of nodes and answers to them, between their own types and the generated ones. A field that a later release adds is passed over by
+ * Converts heartbeats, their replies and discovery messages between their own types and the generated ones. A field that a later release adds is passed over by
  * this one, and what an earlier one does not send is 0, false or empty.
  */
 import type { ControlMessage } from '../actors/control/control-message.js';
+import { parseAddress } from '../base/address.js';
 import { MalformedBytes } from '../base/byte-reader.js';
 import { isIncarnation, isNodeId, type Incarnation, type NodeId } from '../base/ids.js';
+import { LIMITS } from '../base/limits.js';
 import type { GroupMember } from '../cluster/cluster-map.js';
+import type { Directory, NodeEndpoints } from '../cluster/discovery/directory.js';
 import type { GroupTrouble, Heartbeat, HeartbeatReply } from '../cluster/heartbeat.js';
 import type { Declaration } from '../cluster/map-commands.js';
 import type * as wire from './generated/dcache/v1/raft.js';
 
+const MAX_ADDRESS_LENGTH = 512;
+
 export function writeControlMessage(message: ControlMessage): wire.ControlMessage {
-  return message.type === 'heartbeat'
-    ? { kind: { $case: 'heartbeat', value: writeHeartbeat(message.heartbeat) } }
-    : { kind: { $case: 'reply', value: writeReply(message.reply) } };
+  switch (message.type) {
+    case 'heartbeat':
+      return { kind: { $case: 'heartbeat', value: writeHeartbeat(message.heartbeat) } };
+    case 'heartbeat-reply':
+      return { kind: { $case: 'reply', value: writeReply(message.reply) } };
+    case 'directory':
+      return { kind: { $case: 'directory', value: writeDirectory(message.directory) } };
+    case 'node-report': {
+      const usedNames = [...message.report.usedNames];
+      const inherited = message.inherited && writeDirectory(message.inherited);
+      return { kind: { $case: 'nodeReport', value: { ...message.report, usedNames, inherited } } };
+    }
+    case 'failover':
+      return { kind: { $case: 'failover', value: message.request } };
+  }
 }
 
 /** Undefined for a kind that only later releases know. Throws MalformedBytes. */
 export function readControlMessage({ kind }: wire.ControlMessage): ControlMessage | undefined {
-  if (kind === undefined) return undefined;
-  return kind.$case === 'heartbeat'
-    ? { type: 'heartbeat', heartbeat: readHeartbeat(kind.value) }
-    : { type: 'heartbeat-reply', reply: readReply(kind.value) };
+  switch (kind?.$case) {
+    case undefined:
+      return undefined;
+    case 'heartbeat':
+      return { type: 'heartbeat', heartbeat: readHeartbeat(kind.value) };
+    case 'reply':
+      return { type: 'heartbeat-reply', reply: readReply(kind.value) };
+    case 'directory':
+      return { type: 'directory', directory: readDirectory(kind.value) };
+    case 'nodeReport': {
+      const { inherited, ...report } = kind.value;
+      checkEndpoints(report);
+      checkIndexes(report.usedNames);
+      return { type: 'node-report', report, inherited: inherited && readDirectory(inherited) };
+    }
+    case 'failover':
+      return { type: 'failover', request: kind.value };
+  }
+}
+
+function writeDirectory(directory: Directory): wire.Directory {
+  return {
+    ...directory,
+    nodes: [...directory.nodes],
+    names: [...directory.names],
+    usedNames: [...directory.usedNames],
+  };
+}
+
+function readDirectory(directory: wire.Directory): Directory {
+  const { nodes, names } = directory;
+  if (Math.max(nodes.length, names.length) > LIMITS.maxNodes) throw new MalformedBytes('the directory is too large');
+  checkIndexes(directory.usedNames);
+  for (const node of nodes) {
+    readNodeId(node.nodeId);
+    checkEndpoints(node);
+  }
+  return directory;
+}
+
+function checkIndexes(indexes: readonly number[]): void {
+  if (indexes.some((index) => index >= LIMITS.maxNodes)) throw new MalformedBytes('not the index of a master name');
+}
+
+/** These strings reach clients in space-separated events, so they must be well-formed. */
+function checkEndpoints({ runId, redisAddress, sentinelAddress }: NodeEndpoints): void {
+  if (!/^[0-9a-f]{40}$/.test(runId)) throw new MalformedBytes('not a run id');
+  for (const address of [redisAddress, sentinelAddress]) {
+    if (address === '' || (address.length <= MAX_ADDRESS_LENGTH && parseAddress(address) !== undefined)) continue;
+    throw new MalformedBytes('not an address');
+  }
 }
 
 function writeHeartbeat(heartbeat: Heartbeat): wire.Heartbeat {

@@ -4,7 +4,7 @@
  * earlier releases, and where something in between passes nothing else. When anything breaks, everything is closed and begun again after a pause that grows.
  */
 import type { Client, ClientWritableStream } from '@grpc/grpc-js';
-import { encodeControlMessage, type ControlMessage } from '../actors/control/control-message.js';
+import { encodeControlMessage, isHeartbeatMessage, type ControlMessage } from '../actors/control/control-message.js';
 import type { PeerAddress } from '../actors/control/ports.js';
 import { parseAddress } from '../base/address.js';
 import { asDcacheError, DcacheError, UnsafeAddress, type ErrorCode } from '../base/errors.js';
@@ -101,7 +101,7 @@ export class PeerLink {
     else if (lanes.bulk.unsentBytes <= MAX_UNSENT_BYTES) lanes.bulk.send(message);
   }
 
-  /** Heartbeats of nodes and answers to them. */
+  /** Sends a heartbeat, a reply to one, or a discovery message. */
   sendControl(message: ControlMessage): void {
     this.lanes?.urgent.sendControl(message);
   }
@@ -274,7 +274,7 @@ class StreamLane implements Lane {
   private inForm(control: readonly ControlMessage[]): Pick<RaftMessages, 'control' | 'controlMessages'> {
     return this.speaker().clusterVersion >= STRUCTURED_SINCE
       ? { control: [], controlMessages: control.map(writeControlMessage) }
-      : { control: control.map(encodeControlMessage), controlMessages: [] };
+      : { control: control.filter(isHeartbeatMessage).map(encodeControlMessage), controlMessages: [] };
   }
 }
 

@@ -28,12 +28,13 @@ import { resolveDataDir } from './data-dir.js';
 import { type EccConfig, leastMemoryBytes, refuseEccOptions, resolveCode, resolveEcc } from './ecc-config.js';
 import type { NodeOptions } from './node-options.js';
 import { address, invalid, InvalidOption, parseBytes, whole } from './option-checks.js';
+import { type RedisPortsConfig, resolveRedisPorts } from './redis-port-config.js';
 import { SETTING_NAMES, settingOf, SETTINGS } from './settings.js';
 import { type Cgroup, derivedLimitBytes, DerivedMemoryRules } from './memory-limit.js';
 import { type ConnectionBudget, planConnections } from '../security/connection-limits.js';
 import { type MachineLimits, NO_LIMITS } from '../system/machine-limits.js';
 
-export interface NodeConfig {
+export interface NodeConfig extends RedisPortsConfig {
   readonly mode: Mode;
   readonly nodeId: NodeId;
   readonly founders: readonly Founder[];
@@ -41,17 +42,6 @@ export interface NodeConfig {
   readonly controlListen: string;
   /** Undefined: no HTTP port. */
   readonly httpListen: string | undefined;
-  /** Undefined: no port for Redis clients. */
-  readonly redisListen: string | undefined;
-  /** Undefined: no port for clients of Redis Cluster. */
-  readonly redisClusterListen: string | undefined;
-  /** Where those find it; host:port. */
-  readonly redisClusterAddress: string;
-  /** What the others are told of it: empty where it is there for this machine only, and the node for others too. */
-  readonly toldRedisClusterAddress: string;
-  /** Nobody has asked for these ports: the node does without them where they are taken. */
-  readonly mayLackRedis: boolean;
-  readonly mayLackRedisCluster: boolean;
   /** What the others are told; the ports are those of the listen addresses. */
   readonly advertiseHost: string;
   readonly dataFolder: string;
@@ -116,14 +106,7 @@ function resolve(options: NodeOptions, placeNumber: number, machine: MachineLimi
   const controlListen = address('controlListen', options.controlListen ?? defaults.controlListen);
   const httpText = options.httpListen ?? defaults.httpListen;
   const httpListen = httpText === 'off' ? undefined : address('httpListen', httpText, 'host:port, or off');
-  const redisText = options.redisListen ?? defaults.redisListen;
-  const redisListen = redisText === 'off' ? undefined : address('redisListen', redisText, 'host:port, or off');
-  const clusterText = options.redisClusterListen ?? defaults.redisClusterListen;
-  const redisClusterListen =
-    clusterText === 'off' ? undefined : address('redisClusterListen', clusterText, 'host:port, or off');
   const advertiseHost = resolveAdvertisedHost(options.advertiseHost, clientListen);
-  const redisClusterAddress = resolveRedisAddress(options.redisAdvertise, redisClusterListen, advertiseHost);
-  const isLocal = isLoopback(parseAddress(redisClusterAddress)?.host ?? '') && !isLoopback(advertiseHost);
   const logLevel = options.logLevel ?? SETTINGS.logLevel.default;
   if (!isLogLevel(logLevel)) throw invalid('logLevel', logLevel, 'debug, info, warn, error or fatal');
   const logFormat = options.logFormat ?? SETTINGS.logFormat.default;
@@ -143,12 +126,7 @@ function resolve(options: NodeOptions, placeNumber: number, machine: MachineLimi
     clientListen,
     controlListen,
     httpListen,
-    redisListen,
-    redisClusterListen,
-    redisClusterAddress,
-    toldRedisClusterAddress: isLocal && options.redisAdvertise === undefined ? '' : redisClusterAddress,
-    mayLackRedis: options.redisListen === undefined,
-    mayLackRedisCluster: options.redisClusterListen === undefined,
+    ...resolveRedisPorts(options, defaults, advertiseHost),
     advertiseHost,
     dataFolder:
       options.dataDir === undefined ? defaultDataFolder(mode, nodeId, basePort) : resolveDataDir(options.dataDir),
@@ -174,17 +152,6 @@ function resolve(options: NodeOptions, placeNumber: number, machine: MachineLimi
 /** So that the last port of the last place is one. Throws CONFIG_INVALID. */
 export function basePortOf({ basePort = SETTINGS.basePort.default }: Pick<NodeOptions, 'basePort'>): number {
   return whole('basePort', basePort, 1_023, MAX_BASE_PORT);
-}
-
-/** By the name that others know the node by, unless the port is there for this machine only. Throws CONFIG_INVALID. */
-function resolveRedisAddress(given: string | undefined, listen: string | undefined, advertiseHost: string): string {
-  const { host = '', port = 0 } = parseAddress(listen ?? '') ?? {};
-  if (listen === undefined) return '';
-  if (given !== undefined) {
-    const whole = parseAddress(given) === undefined ? `${given}:${port}` : given;
-    return address('redisAdvertise', whole, 'host, or host:port');
-  }
-  return isLoopback(host) ? listen : `${advertiseHost}:${port}`;
 }
 
 /** Throws CONFIG_INVALID for an unknown mode. */
@@ -308,9 +275,9 @@ function isLogFormat(text: string): text is LogFormat {
 
 /** Whether the node can be reached from other machines. */
 export function isExposed(config: NodeConfig): boolean {
-  const { clientListen, controlListen, redisListen, redisClusterListen, ecc } = config;
+  const { clientListen, controlListen, redis, redisCluster, redisSentinel, ecc } = config;
   const data = ecc === undefined ? [] : [ecc.dataListen];
-  const listens = [clientListen, controlListen, ...data, redisListen, redisClusterListen];
+  const listens = [clientListen, controlListen, ...data, redis?.listen, redisCluster?.listen, redisSentinel?.listen];
   return listens.some((text = '127.0.0.1:0') => !isLoopback(parseAddress(text)?.host ?? ''));
 }
 

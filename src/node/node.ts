@@ -2,7 +2,7 @@
  * A node: its parts put together, started and stopped in order. Main thread: client port, data plane (of raft or of ecc
  * mode), HTTP port. Control thread: Raft, its log, the control port.
  */
-import { randomInt } from 'node:crypto';
+import { randomBytes, randomInt } from 'node:crypto';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { ControlActor } from '../actors/control/control-actor.js';
 import {
@@ -24,8 +24,8 @@ import { measureEventLoopDelay } from '../metrics/event-loop-delay.js';
 import { expose } from '../metrics/exposition.js';
 import { MetricsRecorder } from '../metrics/recorder.js';
 import { PubSub } from '../links/pubsub/pubsub.js';
-import { RedisServer } from '../redis/redis-server.js';
 import { NodeScripts } from '../redis/scripts/node-scripts.js';
+import { Sentinel } from '../redis/sentinel/sentinel.js';
 import { PasswordLogins } from '../security/logins.js';
 import { type PortProtocol, protect, protectsNodes, type Security } from '../security/node-security.js';
 import { parseAddress } from '../base/address.js';
@@ -33,6 +33,7 @@ import { assert } from '../base/assert.js';
 import { asDcacheError, type DcacheError } from '../base/errors.js';
 import { errorFields, type Logger } from '../base/log.js';
 import type { ClusterMap } from '../cluster/cluster-map.js';
+import { failureTimeoutTicks } from '../cluster/discovery/discovery.js';
 import { groupsThatLost } from '../cluster/losses.js';
 import type { Speaker } from '../cluster/speaker.js';
 import type { Users } from '../cluster/users.js';
@@ -43,6 +44,7 @@ import { KeyLookup } from '../reports/key-lookup.js';
 import { TopologyNews, topologyOf } from '../service/topology.js';
 import { KeyWatch } from '../store/watch/key-watch.js';
 import { ActivityWatch } from './activity-watch.js';
+import { ClientFailover } from './client-failover.js';
 import { NodeAdmin } from './cluster-admin.js';
 import { UNDONE } from '../reports/status/sentences.js';
 import type { NodeConfig } from './config.js';
@@ -56,8 +58,8 @@ import { KnownStarts } from './known-starts.js';
 import { openProcessMemory, type ProcessMemory } from './process-memory.js';
 import { beatMs, newPulseMemory, pulseWriter } from './pulse.js';
 import { RaftPlane } from './raft-plane.js';
-import { describeNode, redisAddressOf, servesUsersOnly } from './redis-node.js';
-import { SlotOwnersOfNode } from './redis-slot-owners.js';
+import { servesUsersOnly } from './redis-node.js';
+import { RedisPorts } from './redis-ports.js';
 import { ScriptSearch } from './script-search.js';
 import { newSpeaker } from './speaker-of-node.js';
 import type { Calling } from './start-line.js';
@@ -122,10 +124,9 @@ export class Node {
   private readonly starts: KnownStarts;
   private readonly pubSub: PubSub;
   private readonly clientServer: ClientServer;
-  /** Undefined where there is no port for it. */
   private readonly scripts: NodeScripts;
-  private redisServer: RedisServer | undefined;
-  private redisClusterServer: RedisServer | undefined;
+  private readonly redisPorts: RedisPorts;
+  private readonly failover: ClientFailover;
   private control: ThreadActor<ControlActor, ControlEvent> | undefined;
   private httpServer: HttpServer | undefined;
   /** What the log last said about the cluster; a view also changes with addresses, which would only repeat the line. */
@@ -228,31 +229,34 @@ export class Node {
       clients.guard(this.security.guardClients({ protocols: ['h2'], refusal: '' })),
       this.pubSub,
     );
-    if (config.redisListen !== undefined) {
-      const node = describeNode(config, this.plane, service, config.redisListen, this.scripts, this.pubSub);
-      this.redisServer = new RedisServer(
-        node,
-        logger.child('redis-port'),
-        clients.guard(this.security.guardClients(REDIS)),
-      );
-    }
-    if (config.redisClusterListen !== undefined) {
-      const owners = new SlotOwnersOfNode(config.nodeId, config.redisClusterAddress, store);
-      const node = describeNode(
-        config,
-        this.plane,
-        service,
-        config.redisClusterListen,
-        this.scripts,
-        this.pubSub,
-        () => owners.current,
-      );
-      this.redisClusterServer = new RedisServer(
-        node,
-        logger.child('redis-cluster-port'),
-        clients.guard(this.security.guardClients(REDIS)),
-      );
-    }
+    const sentinel = new Sentinel({
+      nodeId: config.nodeId,
+      masterName: config.sentinelName,
+      downAfterMs: failureTimeoutTicks(config.timings) * config.timings.tickMs,
+      requestFailover: (request) => this.control?.tell('requestFailover', request),
+    });
+    this.redisPorts = new RedisPorts({
+      config,
+      plane: this.plane,
+      service,
+      scripts: this.scripts,
+      pubSub: this.pubSub,
+      runId: randomBytes(20).toString('hex'),
+      sentinel,
+      logger,
+      newGuard: () => clients.guard(this.security.guardClients(REDIS)),
+    });
+    this.failover = new ClientFailover({
+      config,
+      logger: logger.child('failover'),
+      sentinel,
+      ports: this.redisPorts,
+      clusterView: () => this.view,
+      hasStarted: () => service.access.isKnown && !this.plane.loader.isReading,
+      outage: () => this.logHealth.problem ?? store.shortage?.message,
+      report: (report) => this.control?.tell('reportNode', report),
+      disconnectSubscribers: () => this.pubSub.disconnectGuests(),
+    });
   }
 
   /**
@@ -277,13 +281,18 @@ export class Node {
 
   /** Where Redis clients connect; empty where they cannot. */
   get redisAddress(): string {
-    return this.redisServer === undefined ? '' : redisAddressOf(this.config);
+    return this.redisPorts.addressOf('standalone');
+  }
+
+  /** Where Sentinel clients connect; empty where they cannot. */
+  get sentinelAddress(): string {
+    return this.redisPorts.addressOf('sentinel');
   }
 
   /** Clients, each connection. */
   private get connected(): readonly Connected[] {
-    const redis = [this.redisServer, this.redisClusterServer].flatMap((server) => server?.connected ?? []);
-    return [...this.clientServer.clients, ...[...this.pubSub.guests].map((describe) => describe()), ...redis];
+    const guests = [...this.pubSub.guests.values()].map((describe) => describe());
+    return [...this.clientServer.clients, ...guests, ...this.redisPorts.connected];
   }
 
   /** Whether an exit now would drop values that only a clean shutdown writes to disk. */
@@ -312,7 +321,7 @@ export class Node {
     // The client port first: binding it is what claims a place of the default layout.
     await this.clientServer.listen(config.clientListen);
     await this.plane.open(this.service);
-    await this.listenToRedis();
+    await this.redisPorts.open();
     this.activity.start();
     this.admin.learnStarts();
     registerGauges(this.metrics, this.store, () => this.control);
@@ -329,6 +338,7 @@ export class Node {
       onMeasured: () => {
         beat();
         this.logHealth.check();
+        this.updateFailover();
         this.memory.maybeRelease();
       },
     });
@@ -361,37 +371,13 @@ export class Node {
         process.kill(process.pid, 'SIGKILL');
       },
     });
+    this.updateFailover();
     this.memory.limitHeaps();
     await this.plane.persistence?.start();
     this.logger.info(
       { mode: config.mode, client: config.clientListen, control: config.controlListen, data: config.dataFolder },
       'node started',
     );
-  }
-
-  private async listenToRedis(): Promise<void> {
-    const { redisListen, mayLackRedis, redisClusterListen, mayLackRedisCluster } = this.config;
-    if (!(await this.openRedis(this.redisServer, redisListen, mayLackRedis))) this.redisServer = undefined;
-    if (!(await this.openRedis(this.redisClusterServer, redisClusterListen, mayLackRedisCluster))) {
-      this.redisClusterServer = undefined;
-    }
-  }
-
-  /** Start commands that do not name the port go on working where it is taken. @returns whether it is open */
-  private async openRedis(
-    server: RedisServer | undefined,
-    address: string | undefined,
-    mayLack: boolean,
-  ): Promise<boolean> {
-    if (server === undefined || address === undefined) return false;
-    try {
-      await server.listen(address);
-      return true;
-    } catch (error) {
-      if (!mayLack || asDcacheError(error).code !== 'PORT_IN_USE') throw error;
-      this.logger.warn({ address }, `Redis clients are not served there: ${asDcacheError(error).message}`);
-      return false;
-    }
   }
 
   private onControlEvents(events: readonly ControlEvent[]): void {
@@ -401,6 +387,7 @@ export class Node {
       if (event.type === 'view') this.onView(event.view);
       else if (event.type === 'obstacle') this.listener.onObstacle(event.message);
       else if (event.type === 'users') this.onUsers(event.users);
+      else if (event.type === 'discovery') this.failover.onView(event.view);
       else if (event.type === 'proposed') this.proposals.accepted.add();
       else if (event.type === 'not-proposed') this.proposals.refused.add();
       else if (event.type === 'connection-refused') {
@@ -408,6 +395,12 @@ export class Node {
       }
     }
     this.maybeTellMap();
+    if (events.some(({ type }) => type === 'discovery' || type === 'users' || type === 'view')) this.updateFailover();
+  }
+
+  /** A report would be lost before the control thread runs. */
+  private updateFailover(): void {
+    if (this.control !== undefined) this.failover.update(performance.now());
   }
 
   private onUsers(users: Users): void {
@@ -487,8 +480,7 @@ export class Node {
       if (!withAll) await this.handOver();
       const { requestsInFlight: requests } = this.store;
       this.logger.info({ elapsedMs: elapsedMs(), requests }, 'stopping: answering what is under way');
-      const redis = [this.redisServer, this.redisClusterServer].map((server) => server?.close(DRAIN_MS));
-      await Promise.all([...redis, withTimeout(this.store.drain(), DRAIN_MS)]);
+      await Promise.all([this.redisPorts.close(DRAIN_MS), withTimeout(this.store.drain(), DRAIN_MS)]);
     } finally {
       await this.release(true);
     }
@@ -499,7 +491,7 @@ export class Node {
     this.logger.info({}, 'stopping: handing over what this node leads');
     // First: what it takes to leave the groups then goes through a process that has nothing else to hand over.
     await this.handOverLeadership();
-    await this.store.leave();
+    await Promise.all([this.failover.withdraw(), this.store.leave()]);
     // It may have been elected again.
     await this.handOverLeadership();
   }
@@ -518,9 +510,9 @@ export class Node {
     this.plane.stop();
     this.activity.stop();
     this.starts.stop();
-    const redis = [this.redisServer, this.redisClusterServer].map((server) => server?.close(500));
+    const redis = this.redisPorts.close(500);
     this.pubSub.close();
-    await Promise.all([this.httpServer?.close(), this.clientServer.close(500), ...redis]);
+    await Promise.all([this.httpServer?.close(), this.clientServer.close(500), redis]);
     try {
       if (saves) await this.plane.save?.();
       this.hasSaved = saves;
@@ -552,7 +544,7 @@ export class Node {
 
   private controlOptions(): ControlOptions {
     const { config } = this;
-    const redisClusterAddress = this.redisClusterServer === undefined ? '' : config.toldRedisClusterAddress;
+    const redisClusterAddress = this.redisPorts.sharedAddressOf('cluster');
     const resumes = this.plane.persistence?.inheritance.lives ?? [];
     return {
       speaker: { ...this.speaker, redisClusterAddress },

@@ -1,5 +1,4 @@
 /** A node as its Redis clients are shown it, and where they find it. */
-import { randomBytes } from 'node:crypto';
 import type { PubSub } from '../links/pubsub/pubsub.js';
 import type { RedisNode } from '../redis/redis-client.js';
 import type { NodeScripts } from '../redis/scripts/node-scripts.js';
@@ -14,20 +13,33 @@ import { LIMITS } from '../base/limits.js';
 import type { NodePlane } from './node-plane.js';
 import { ownResidentBytes } from '../system/resident-memory.js';
 
-/** @param owners at the port for cluster clients */
-export function describeNode(
-  config: NodeConfig,
-  nodePlane: NodePlane,
-  service: RpcServer,
-  listen: string,
-  scripts: NodeScripts,
-  pubSub: PubSub,
-  owners?: () => SlotOwners,
-): RedisNode {
+export interface RedisNodeParts {
+  readonly config: NodeConfig;
+  readonly plane: NodePlane;
+  readonly service: RpcServer;
+  readonly scripts: NodeScripts;
+  readonly pubSub: PubSub;
+  readonly runId: string;
+}
+
+/** What distinguishes the ports. */
+export interface PortRole {
+  readonly serverMode: RedisNode['serverMode'];
+  /** At the port for cluster clients. */
+  readonly owners?: () => SlotOwners;
+  /** The default is the cluster's Pub/Sub. */
+  readonly broker?: RedisNode['broker'];
+}
+
+export function describeNode(parts: RedisNodeParts, listen: string, role: PortRole): RedisNode {
+  const { config, plane: nodePlane, service, scripts, pubSub, runId } = parts;
+  const { serverMode, owners, broker = pubSub } = role;
   const plane = nodePlane.store;
   return {
+    serverMode,
+    broker,
     get isLoading() {
-      return nodePlane.loader.isReading;
+      return serverMode !== 'sentinel' && nodePlane.loader.isReading;
     },
     get logsWrites() {
       return nodePlane.logsWrites;
@@ -43,8 +55,8 @@ export function describeNode(
     pubSub,
     tunings: new Tunings(),
     servesUsersOnly: servesUsersOnly(config, listen),
-    hangsUp: config.redisHangsUp,
-    runId: randomBytes(20).toString('hex'),
+    hangsUp: config.redisHangsUp && serverMode !== 'sentinel',
+    runId,
     version: VERSION,
     nodeId: config.nodeId,
     mode: config.mode,
@@ -73,11 +85,4 @@ export function describeNode(
 /** Whether other machines reach a port in plain text, so that values are not for everybody there. */
 export function servesUsersOnly({ security, isInsecure }: NodeConfig, listen: string): boolean {
   return !isLoopback(parseAddress(listen)?.host ?? '') && security?.clients === undefined && !isInsecure;
-}
-
-/** By the name that others know the node by, unless it is there for this machine only. */
-export function redisAddressOf({ redisListen, advertiseHost }: NodeConfig): string {
-  const { host, port } = parseAddress(redisListen ?? '') ?? {};
-  if (redisListen === undefined || host === undefined) return '';
-  return isLoopback(host) ? redisListen : `${advertiseHost}:${port}`;
 }

@@ -96,6 +96,28 @@ export const SETTINGS = {
     description: 'where clients of Redis Cluster find that port, if it is elsewhere for them, as behind a mapped port',
     helpValue: 'HOST[:PORT]',
   },
+  sentinelListen: {
+    kind: 'text',
+    description: 'where Redis clients ask which node to use (Sentinel protocol), or off',
+    helpValue: 'HOST:PORT|off',
+    default: '127.0.0.1:7701 for n1, 7702 for n2, ...',
+  },
+  sentinelName: {
+    kind: 'text',
+    description: 'master name that Sentinel clients ask for; use the same on all nodes',
+    helpValue: 'NAME',
+    default: 'mymaster',
+  },
+  sentinelAdvertise: {
+    kind: 'text',
+    description: 'address under which clients reach the Sentinel port, if it differs, as behind a mapped port',
+    helpValue: 'HOST[:PORT]',
+  },
+  sentinelMasterAdvertise: {
+    kind: 'text',
+    description: 'address under which Sentinel clients reach the port of --redis-listen, if it differs',
+    helpValue: 'HOST[:PORT]',
+  },
   redisHangUp: {
     kind: 'true or false',
     description:

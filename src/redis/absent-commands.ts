@@ -55,6 +55,12 @@ const ALL: readonly Absent[] = [
     names: 'BGREWRITEAOF BGSAVE FAILOVER LASTSAVE MIGRATE PSYNC REPLCONF REPLICAOF RESTORE-ASKING SAVE SLAVEOF SYNC',
   },
   {
+    what: 'Sentinel',
+    why: 'it has [a port of its own](client-failover.md#the-sentinel-port)',
+    told: 'SENTINEL has a port of its own: --sentinel-listen, 7701 for n1 by default',
+    names: 'SENTINEL',
+  },
+  {
     what: 'Databases that change places',
     why: 'each key would have to be renamed; programs choose the other one by `SELECT`',
     told: 'databases do not change places: let programs choose the other one by SELECT',

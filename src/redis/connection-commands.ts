@@ -64,13 +64,14 @@ async function hello(client: RedisClient, args: readonly Buffer[]): Promise<Repl
   client.visitor.may('read');
   client.protocol = protocol;
   client.name = name;
+  const { serverMode } = client.node;
   const entries: (readonly [Reply, Reply])[] = [
     ['server', 'redis'],
     ['version', protocol === 3 ? VERSION_FOR_CACHES : REDIS_VERSION],
     ['proto', protocol],
     ['id', client.id],
-    ['mode', client.node.owners === undefined ? 'standalone' : 'cluster'],
-    ['role', 'master'],
+    ['mode', serverMode],
+    ...(serverMode === 'sentinel' ? [] : [['role', 'master'] as const]),
     ['modules', []],
   ];
   return { type: 'map', entries };

@@ -2,7 +2,6 @@
 import { LIMITS } from '../base/limits.js';
 import { whyAbsent } from './absent-commands.js';
 import { type Command, CommandError, roleOf } from './command.js';
-import { COMMANDS } from './command-table.js';
 import { failureText } from './outcomes.js';
 import { redirection } from './redirection.js';
 import type { RedisClient } from './redis-client.js';
@@ -14,13 +13,16 @@ const WHILE_LISTENING = new Set(
   'subscribe unsubscribe psubscribe punsubscribe ssubscribe sunsubscribe ping quit reset'.split(' '),
 );
 
+const NOT_A_DATA_PORT = 'this is the Sentinel port: SENTINEL MASTERS lists the addresses that serve data';
+
 /** Undefined: the connection has to end, as where Redis deletes a user. Clients say who they are with the next one. */
 export function findCommand(
+  commands: ReadonlyMap<string, Command>,
   client: RedisClient,
   { name, args, excessBytes }: RedisRequest,
 ): Command | CommandError | undefined {
-  const command = COMMANDS.get(name);
-  if (command === undefined) return new CommandError(unknownCommand(args));
+  const command = commands.get(name);
+  if (command === undefined) return new CommandError(unknownCommand(client, args));
   client.lastCommand = name;
   client.askedAtMs = performance.now();
   if (excessBytes > 0) {
@@ -85,10 +87,10 @@ export async function onceCaughtUp(client: RedisClient, run: () => Reply | Promi
   return run();
 }
 
-function unknownCommand([name, ...args]: readonly Buffer[]): string {
+function unknownCommand({ node }: RedisClient, [name, ...args]: readonly Buffer[]): string {
   const shown = (bytes: Buffer | undefined): string => `'${(bytes ?? '').toString().slice(0, 128)}'`;
   const beginning = args.slice(0, 20).map((bytes) => `${shown(bytes)} `);
   const problem = `ERR unknown command ${shown(name)}, with args beginning with: ${beginning.join('').slice(0, 256)}`;
-  const reason = whyAbsent(String(name));
+  const reason = node.serverMode === 'sentinel' ? NOT_A_DATA_PORT : whyAbsent(String(name));
   return reason === undefined ? problem : `${problem}; ${reason}`;
 }

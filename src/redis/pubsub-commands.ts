@@ -1,6 +1,5 @@
 /** Publish and subscribe: all nodes of the cluster are one (links/pubsub). */
 import type { Subject } from '../links/pubsub/channels.js';
-import { mayUseChannel } from '../links/pubsub/rights.js';
 import { arg, type Command, CommandError, type CommandFlag, NO_KEYS, word } from './command.js';
 import { matchesGlob } from './glob.js';
 import type { RedisClient } from './redis-client.js';
@@ -11,8 +10,8 @@ const LISTENING: readonly CommandFlag[] = ['pubsub', 'noscript', 'loading', 'sta
 export const CHANNEL_NOT_ALLOWED =
   'NOPERM this user has no permissions to access one of the channels used as arguments';
 
-function requireNames({ visitor }: RedisClient, names: readonly Buffer[], subject: Subject): void {
-  const isAllowed = names.every((name) => mayUseChannel(visitor, name, subject));
+function requireNames({ node, visitor }: RedisClient, names: readonly Buffer[], subject: Subject): void {
+  const isAllowed = names.every((name) => node.broker.mayUse(visitor, name, subject));
   if (!isAllowed) throw new CommandError(CHANNEL_NOT_ALLOWED);
 }
 

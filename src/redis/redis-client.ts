@@ -18,7 +18,7 @@ import type { WatchedKey } from './scripts/program.js';
 import type { ScriptTexts } from './scripts/script-texts.js';
 import { ownParts, type SlotOwners } from './slot-owners.js';
 import type { Subject } from '../links/pubsub/channels.js';
-import { Subscriptions } from './subscriptions.js';
+import { type Broker, Subscriptions } from './subscriptions.js';
 import type { Tunings } from './tunings.js';
 
 /** Ends a wait of which nobody is told: the connection ends, so that the client asks elsewhere. */
@@ -64,6 +64,10 @@ export interface RedisNode {
     readonly findElsewhere: (digest: string) => Promise<Uint8Array | undefined>;
   };
   readonly pubSub: PubSub;
+  /** What `SUBSCRIBE` listens to at this port. */
+  readonly broker: Broker;
+  /** The kind of server that this port presents, as `redis_mode` of `INFO` names it. */
+  readonly serverMode: 'standalone' | 'cluster' | 'sentinel';
   readonly tunings: Tunings;
   /** At the port for cluster clients: who owns which slots. */
   readonly owners: SlotOwners | undefined;
@@ -188,7 +192,8 @@ export class RedisClient {
 
   get listening(): Subscriptions {
     this.subscriptions ??= new Subscriptions({
-      ...{ pubSub: this.node.pubSub, visitor: this.visitor },
+      broker: this.node.broker,
+      visitor: this.visitor,
       protocol: () => this.protocol,
       push: (bytes) => this.push(bytes),
     });

@@ -38,6 +38,7 @@ import { enqueue } from './transaction-commands.js';
 
 /** What the connections of a node share. */
 export interface SharedByConnections {
+  readonly commands: ReadonlyMap<string, Command>;
   readonly output: ReplyBuffer;
   readonly logger: Logger;
   readonly memory: InputMemory;
@@ -313,7 +314,7 @@ export class RedisConnection implements Holder, SocketReader {
 
   private begin(request: RedisRequest): void {
     const { args } = request;
-    const command = findCommand(this.client, request);
+    const command = findCommand(this.shared.commands, this.client, request);
     if (command === undefined) return void (this.isEnding = true);
     if (command instanceof CommandError) return this.tell(this.refuse(command));
     const place = new Place(this, command, this.client.protocol, this.batch);

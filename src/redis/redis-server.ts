@@ -9,6 +9,8 @@ import type { Connected } from '../reports/activity/connected-clients.js';
 import { AcceptedSockets } from '../links/accepted-sockets.js';
 import { OPEN_PORT, type PortGuard } from '../security/port-guard.js';
 import { Visitor, type Identity } from '../service/access.js';
+import type { Command } from './command.js';
+import { COMMANDS } from './command-table.js';
 import { CommandStats, RedisClient, type RedisNode } from './redis-client.js';
 import { eventLoopScheduler } from '../actors/runtime/scheduler.js';
 import { InputMemory } from './input-memory.js';
@@ -20,7 +22,17 @@ const LONGEST_WAIT_MS = 10;
 /** Of a turn, for all long pipelines together. Node reads up to 2 MiB of each socket in one. */
 const PIPELINES_MS = 8;
 
+const PROTOCOLS = { standalone: 'Redis', cluster: 'Redis Cluster', sentinel: 'Sentinel' } as const;
+
+export interface RedisServerOptions {
+  /** The flag that sets the port, for error messages. */
+  readonly flag?: string;
+  /** The default is the table of the data ports. */
+  readonly commands?: ReadonlyMap<string, Command>;
+}
+
 export class RedisServer {
+  private readonly flag: string;
   private readonly server: Server;
   private readonly sockets = new AcceptedSockets();
   private readonly node: RedisNode;
@@ -37,10 +49,12 @@ export class RedisServer {
   private readonly stats = new CommandStats();
   private onEmpty: (() => void) | undefined;
 
-  constructor(node: RedisNode, logger: Logger, guard: PortGuard = OPEN_PORT) {
+  constructor(node: RedisNode, logger: Logger, guard: PortGuard = OPEN_PORT, options: RedisServerOptions = {}) {
+    this.flag = options.flag ?? '--redis-listen';
     this.node = node;
     this.logger = logger;
     this.shared = {
+      commands: options.commands ?? COMMANDS,
       output: new ReplyBuffer(),
       logger,
       memory: new InputMemory(LIMITS.maxLargeBytesInFlight, eventLoopScheduler),
@@ -58,7 +72,7 @@ export class RedisServer {
   }
 
   get connected(): readonly Connected[] {
-    const protocol = this.node.owners === undefined ? 'Redis' : 'Redis Cluster';
+    const protocol = PROTOCOLS[this.node.serverMode];
     return [...this.clients].map(({ visitor: { from, user }, isListening }) => {
       return { from, protocol, user: user?.name ?? '', listening: Number(isListening) };
     });
@@ -69,7 +83,7 @@ export class RedisServer {
     const { host, port } = parseAddress(address) ?? {};
     assert(host !== undefined && port !== undefined, 'addresses of a configuration are valid');
     await new Promise<void>((resolve, reject) => {
-      this.server.once('error', (error) => reject(listenError(error, address)));
+      this.server.once('error', (error) => reject(listenError(error, address, this.flag)));
       this.server.listen({ host, port, backlog: 4096 }, resolve);
     });
     this.server.on('error', (error) => this.logger.error(errorFields(error), 'the Redis port failed'));
@@ -85,6 +99,14 @@ export class RedisServer {
     if (this.connections.size > 0) await this.emptied(graceMs);
     // Nobody has heard of the rest yet.
     await this.sockets.end(0);
+  }
+
+  /** Closes the connections that are at least `minAgeMs` old, each after its running commands. Returns their number. */
+  disconnectClients(minAgeMs: number): number {
+    const latestMs = performance.now() - minAgeMs;
+    const old = [...this.connections].filter(({ client }) => client.connectedAtMs <= latestMs);
+    for (const connection of old) connection.shutDown();
+    return old.length;
   }
 
   private async emptied(graceMs: number): Promise<void> {
@@ -173,10 +195,10 @@ export class RedisServer {
   }
 }
 
-function listenError(error: NodeJS.ErrnoException, address: string): DcacheError {
+function listenError(error: NodeJS.ErrnoException, address: string, flag: string): DcacheError {
   const where = `the Redis port ${address}`;
   if (error.code === 'EADDRINUSE') {
-    const way = 'stop it, choose another address with --redis-listen, or do without: --redis-listen off';
+    const way = `stop it, choose another address with ${flag}, or do without: ${flag} off`;
     return new DcacheError('PORT_IN_USE', `${where} is taken by another process; ${way}`, { cause: error });
   }
   return new DcacheError('CONFIG_INVALID', `${where} cannot be opened: ${error.message}`, { cause: error });

@@ -113,9 +113,15 @@ function describeCommands(table: ReadonlyMap<string, Command>, args: readonly Bu
   }
 }
 
-/** @param table all commands, these included */
-export function serverCommands(table: ReadonlyMap<string, Command>): readonly Command[] {
-  const rows: readonly Omit<Command, 'group' | 'keys' | 'flags'>[] = [
+type Row = Omit<Command, 'group' | 'keys' | 'flags'>;
+
+function serverCommand(row: Row): Command {
+  return { ...row, flags: FLAGS, keys: NO_KEYS, group: 'server' };
+}
+
+/** Returns `INFO` and `COMMAND` for a port with these sections and this command table. */
+export function introspectionCommands(table: ReadonlyMap<string, Command>, sections: Sections): readonly Command[] {
+  const rows: readonly Row[] = [
     {
       ...{ name: 'info', arity: -1, since: '1.0.0', usage: '[section [section ...]]' },
       summary:
@@ -123,11 +129,26 @@ export function serverCommands(table: ReadonlyMap<string, Command>): readonly Co
       run: async (client, args) => ({
         type: 'text',
         text: await infoText(
+          sections,
           client,
           args.map((_, i) => word(args, i)),
         ),
       }),
     },
+    {
+      ...{ name: 'command', arity: -1, since: '2.8.13' },
+      usage:
+        '[INFO [name ...] | DOCS [name ...] | COUNT | LIST [FILTERBY (MODULE name | ACLCAT category | PATTERN pattern)] | GETKEYS name [argument ...]]',
+      summary: 'This table',
+      run: (_, args) => describeCommands(table, args),
+    },
+  ];
+  return rows.map(serverCommand);
+}
+
+/** @param table all commands, these included */
+export function serverCommands(table: ReadonlyMap<string, Command>): readonly Command[] {
+  const rows: readonly Row[] = [
     {
       ...{
         name: 'config',
@@ -139,13 +160,6 @@ export function serverCommands(table: ReadonlyMap<string, Command>): readonly Co
         'Settings that clients ask for; they are changed where the node is started, but for `notify-keyspace-events`. Those for packing, like `hash-max-listpack-entries`, are taken and have no effect. RESETSTAT has INFO count anew',
       goesAlone: true,
       run: config,
-    },
-    {
-      ...{ name: 'command', arity: -1, since: '2.8.13' },
-      usage:
-        '[INFO [name ...] | DOCS [name ...] | COUNT | LIST [FILTERBY (MODULE name | ACLCAT category | PATTERN pattern)] | GETKEYS name [argument ...]]',
-      summary: 'This table',
-      run: (_, args) => describeCommands(table, args),
     },
     {
       ...{ name: 'time', arity: 1, since: '2.6.0', usage: '' },
@@ -164,10 +178,11 @@ export function serverCommands(table: ReadonlyMap<string, Command>): readonly Co
       },
     },
   ];
-  return rows.map((row) => ({ ...row, flags: FLAGS, keys: NO_KEYS, group: 'server' }));
+  return [...introspectionCommands(table, SECTIONS), ...rows.map(serverCommand)];
 }
 
 type Section = Readonly<Record<string, string | number>>;
+type Sections = Readonly<Record<string, (client: RedisClient) => Section | Promise<Section>>>;
 
 /** Sections that are left out unless somebody names them, or all. */
 const ONLY_ASKED = ['commandstats', 'latencystats', 'modules', 'errorstats'];
@@ -178,7 +193,7 @@ const LONGEST_COUNT_MS = 500;
 const megabytes = (bytes: number): string => `${(bytes / 1024 ** 2).toFixed(2)}M`;
 
 /** What INFO answers: the sections and names that clients and tools look for, with the numbers of this node. */
-function server({ runId, version, nodeId, mode, clusterId, owners }: RedisNode): Section {
+function server({ runId, version, nodeId, mode, clusterId, serverMode }: RedisNode): Section {
   const uptime = Math.floor(process.uptime());
   return {
     redis_version: REDIS_VERSION,
@@ -186,7 +201,7 @@ function server({ runId, version, nodeId, mode, clusterId, owners }: RedisNode):
     dcache_mode: mode,
     dcache_node: nodeId,
     dcache_cluster: clusterId,
-    redis_mode: owners === undefined ? 'standalone' : 'cluster',
+    redis_mode: serverMode,
     os: process.platform,
     arch_bits: 64,
     process_id: process.pid,
@@ -230,7 +245,8 @@ async function keyspace(client: RedisClient): Promise<Section> {
   return Object.fromEntries(lines) as Section;
 }
 
-const SECTIONS: Readonly<Record<string, (client: RedisClient) => Section | Promise<Section>>> = {
+/** The sections that describe the process and the connections of a port. The Sentinel port has them too. */
+export const PROCESS_SECTIONS: Sections = {
   server: ({ node }) => server(node),
   clients: ({ others, node }) => ({
     connected_clients: others.size,
@@ -238,6 +254,10 @@ const SECTIONS: Readonly<Record<string, (client: RedisClient) => Section | Promi
     blocked_clients: [...others].filter(({ wait }) => wait !== undefined).length,
     pubsub_clients: [...others].filter(({ isListening }) => isListening).length,
   }),
+};
+
+const SECTIONS: Sections = {
+  ...PROCESS_SECTIONS,
   memory: ({ node }) => memory(node),
   persistence: ({ node }) => ({
     loading: Number(node.isLoading),
@@ -262,11 +282,11 @@ const SECTIONS: Readonly<Record<string, (client: RedisClient) => Section | Promi
 };
 
 /** @param asked names of sections; none: those that most people want. One that does not exist is empty. */
-async function infoText(client: RedisClient, asked: readonly string[]): Promise<string> {
+async function infoText(sections: Sections, client: RedisClient, asked: readonly string[]): Promise<string> {
   const wantsAll = asked.some((name) => EVERYTHING.includes(name));
   const wantsUsual = asked.length === 0 || asked.includes('default');
   const parts: string[] = [];
-  for (const [name, tell] of Object.entries(SECTIONS)) {
+  for (const [name, tell] of Object.entries(sections)) {
     if (!asked.includes(name) && !wantsAll && (!wantsUsual || ONLY_ASKED.includes(name))) continue;
     const lines = Object.entries(await tell(client)).map(([field, value]) => `${field}:${value}\r\n`);
     parts.push(`# ${name[0]?.toUpperCase()}${name.slice(1)}\r\n${lines.join('')}`);

@@ -2,8 +2,6 @@
 import { toLatin1 } from '../base/bytes.js';
 import type { Visitor } from '../service/access.js';
 import type { Message, Subject, Subscriber } from '../links/pubsub/channels.js';
-import type { PubSub } from '../links/pubsub/pubsub.js';
-import { mayUseChannel } from '../links/pubsub/rights.js';
 import { type Protocol, type Reply, writtenReply } from './replies.js';
 
 /** Redis' words for each kind. */
@@ -13,8 +11,16 @@ const WORDS = {
   shard: { begun: 'ssubscribe', ended: 'sunsubscribe', message: 'smessage' },
 } as const satisfies Record<Subject, unknown>;
 
+/** The source of a port's messages: the cluster's channels, or the events of a Sentinel port. */
+export interface Broker {
+  /** Resolves when the subscriber receives everything that is published from then on. */
+  subscribe(subject: Subject, names: readonly Uint8Array[], subscriber: Subscriber): Promise<void>;
+  unsubscribe(subject: Subject, names: readonly Uint8Array[], subscriber: Subscriber): void;
+  mayUse(visitor: Visitor, name: Uint8Array, subject?: Subject): boolean;
+}
+
 export interface SubscriptionsParts {
-  readonly pubSub: PubSub;
+  readonly broker: Broker;
   readonly visitor: Visitor;
   readonly protocol: () => Protocol;
   /** Sends what was not asked for. */
@@ -48,7 +54,7 @@ export class Subscriptions implements Subscriber {
       this.names[subject].set(toLatin1(name), name);
       return this.tellOf(subject, WORDS[subject].begun, name);
     });
-    await this.parts.pubSub.subscribe(subject, names, this);
+    await this.parts.broker.subscribe(subject, names, this);
     return { type: 'several', replies: told };
   }
 
@@ -58,7 +64,7 @@ export class Subscriptions implements Subscriber {
     const { ended } = WORDS[subject];
     const gone = names.length > 0 ? names : [...known.values()];
     if (gone.length === 0) return this.tellOf(subject, ended, null);
-    this.parts.pubSub.unsubscribe(subject, gone, this);
+    this.parts.broker.unsubscribe(subject, gone, this);
     const replies = gone.map((name) => {
       known.delete(toLatin1(name));
       return this.tellOf(subject, ended, name);
@@ -71,9 +77,9 @@ export class Subscriptions implements Subscriber {
   }
 
   onMessage(message: Message, pattern: Uint8Array | undefined): void {
-    const { visitor, push, protocol } = this.parts;
+    const { broker, visitor, push, protocol } = this.parts;
     // Users change while connections stand.
-    if (!mayUseChannel(visitor, message.channel)) return;
+    if (!broker.mayUse(visitor, message.channel)) return;
     const version = protocol();
     const name = pattern === undefined ? version : `${version} ${toLatin1(pattern)}`;
     push(message.inForm(name, () => writtenReply(replyOf(message, pattern), version)));

@@ -31,10 +31,10 @@ describe('without options', () => {
 
 test('another cluster on the same machine has ports, first members and a data folder of its own', () => {
   const config = resolveConfig({ basePort: 8_100, nodes: 3 }, 2);
-  const { clientListen, controlListen, httpListen, redisListen, redisClusterListen, ecc, dataFolder, founders } =
-    config;
-  const listens = [clientListen, controlListen, ecc?.dataListen, httpListen, redisListen, redisClusterListen];
-  expect(listens).toEqual([8102, 8202, 8302, 8402, 8502, 8602].map((port) => `127.0.0.1:${port}`));
+  const { clientListen, controlListen, httpListen, ecc, dataFolder, founders } = config;
+  const ofRedis = [config.redis, config.redisCluster, config.redisSentinel].map((port) => port?.listen);
+  const listens = [clientListen, controlListen, ecc?.dataListen, httpListen, ...ofRedis];
+  expect(listens).toEqual([8102, 8202, 8302, 8402, 8502, 8602, 8702].map((port) => `127.0.0.1:${port}`));
   expect(founders[0]).toEqual({ nodeId: 'n1', controlAddress: '127.0.0.1:8201' });
   expect(dataFolder).toBe('.dcache/8100/ecc/n2');
   expect(() => resolve({ basePort: 65_000 })).toThrow(
@@ -111,13 +111,4 @@ test('a wrong option from a file is called by file, line and field', () => {
   expect(() => resolve(options)).toThrow(
     'dcache.yaml, line 3: tickMs is "1"; it must be a whole number from 5 to 10000',
   );
-});
-
-test('other nodes hear of a port for cluster clients only where those can come from other machines too', () => {
-  const told = (options: NodeOptions): string => resolve(options).toldRedisClusterAddress;
-  expect(told({})).toBe('127.0.0.1:7601');
-  expect(told({ listen: '10.0.0.2:7101' })).toBe('');
-  expect(told({ listen: '10.0.0.2:7101', redisClusterListen: '0.0.0.0:7601' })).toBe('10.0.0.2:7601');
-  expect(told({ listen: '10.0.0.2:7101', redisAdvertise: '127.0.0.1:17601' })).toBe('127.0.0.1:17601');
-  expect(told({ redisClusterListen: 'off' })).toBe('');
 });

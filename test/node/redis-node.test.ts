@@ -5,6 +5,7 @@ import { expect, test } from 'vitest';
 import { resolveConfig } from '../../src/node/config.js';
 import { describeNode } from '../../src/node/redis-node.js';
 import type { NodeOptions } from '../../src/node/node-options.js';
+import type { NodePlane } from '../../src/node/node-plane.js';
 import { FakeCache } from '../support/fake-cache.js';
 import { newPubSub } from '../support/fake-pubsub.js';
 
@@ -22,15 +23,10 @@ test.each<[string, NodeOptions, boolean]>([
   ['beyond it if somebody wants it so, everybody', { redisListen: '10.0.0.1:7501', insecure: true }, false],
 ])('%s', (_, options, isForUsers) => {
   const config = resolveConfig({ mode: 'raft', ...options }, 1);
-  const plane = { storeStats: { bytes: 0 }, currentView: undefined } as unknown as Parameters<typeof describeNode>[1];
+  const plane = { storeStats: { bytes: 0 }, currentView: undefined } as unknown as NodePlane;
   const { service } = new FakeCache(() => Promise.reject(new Error('nobody asks')));
-  const { servesUsersOnly } = describeNode(
-    config,
-    plane,
-    service,
-    config.redisListen ?? '',
-    new NodeScripts(NULL_LOGGER),
-    newPubSub(service.topology),
-  );
+  const scripts = new NodeScripts(NULL_LOGGER);
+  const parts = { config, plane, service, scripts, pubSub: newPubSub(service.topology), runId: '' };
+  const { servesUsersOnly } = describeNode(parts, config.redis?.listen ?? '', { serverMode: 'standalone' });
   expect(servesUsersOnly).toBe(isForUsers);
 });

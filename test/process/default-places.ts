@@ -23,6 +23,7 @@ export function useDefaultLayout(scene: ProcessCluster, nodes: number): void {
       http: place.httpListen,
       redis: place.redisListen,
       redisCluster: place.redisClusterListen,
+      sentinel: place.sentinelListen,
     });
   }
 }

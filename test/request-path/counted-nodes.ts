@@ -49,6 +49,7 @@ export class CountedNodes {
         {
           ...{ id, mode: 'ecc', k: 2, m: 1, peers, controlListen: address(i, 0), listen: address(i, 1) },
           ...{ redisListen: address(i, 2), dataListen: address(i, 3), redisClusterListen: 'off', httpListen: 'off' },
+          sentinelListen: 'off',
           ...{ dataDir: join(this.folder, id), logLevel: 'error', ...options },
         },
         { onView: () => undefined, onObstacle: () => undefined, onFailure: () => undefined },

@@ -44,12 +44,14 @@ export class SimCluster {
     this.world.queue.start();
     this.mishaps.start();
     this.userChanges.start();
+    this.world.discovery.startFailovers();
   }
 
   /** Everything works from now on, and the cluster has to recover. */
   heal(): void {
     this.mishaps.healEverything();
     this.userChanges.stop();
+    this.world.discovery.stopFailovers();
     for (const reader of this.nearReaders) reader.stop();
     this.recovery = recover(this.world, this.clients);
   }

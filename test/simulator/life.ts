@@ -11,6 +11,7 @@ import type { Mode } from '../../src/base/ids.js';
 import type { Logger } from '../../src/base/log.js';
 import { NULL_METRICS } from '../../src/base/metrics.js';
 import type { Prng } from '../../src/base/prng.js';
+import type { NodeReport } from '../../src/cluster/discovery/directory.js';
 import type { Founder, Speaker } from '../../src/cluster/speaker.js';
 import type { ClusterView } from '../../src/cluster/view.js';
 import { RpcServer, type KvPlane } from '../../src/actors/rpc-server.js';
@@ -81,6 +82,8 @@ export class Life implements PeerListener {
   readonly plane: SimPlane;
   readonly transport: SimPeerTransport;
   readonly watch = new KeyWatch();
+  /** What the node reports for Sentinel discovery until it begins to stop. */
+  readonly nodeReport: NodeReport;
   private readonly service: RpcServer;
   /** As the main thread knows it. */
   view: ClusterView | undefined;
@@ -100,6 +103,9 @@ export class Life implements PeerListener {
     this.cluster = world.name;
     this.disk = disk;
     this.world = world;
+    const runId = speaker.incarnation.toString(16).padStart(40, '0');
+    const addresses = { redisAddress: `${host}:7501`, sentinelAddress: `${host}:7701` };
+    this.nodeReport = { runId, ...addresses, isAccepting: true, usedNames: [] };
     const onDefect = (error: unknown): void => this.onDefect(error);
     this.machine = new MachineClock(time);
     const threadOptions = { machine: this.machine, clockRate, onDefect };
@@ -198,6 +204,7 @@ export class Life implements PeerListener {
 
   start(): void {
     this.controlThread.post(() => this.control.start());
+    this.controlThread.post(() => this.control.reportNode(this.nodeReport));
   }
 
   execute(request: KvRequest, timeoutMs: number, forwarded: boolean): Promise<KvReply> {
@@ -219,6 +226,7 @@ export class Life implements PeerListener {
   leave(onLeft: () => void): void {
     const { dataThread, controlThread } = this;
     controlThread.post(() => this.control.handOverLeadership());
+    controlThread.post(() => this.control.reportNode({ ...this.nodeReport, isAccepting: false }));
     dataThread.post(() => void this.plane.leave().then(() => dataThread.soon(onLeft)));
   }
 

@@ -18,6 +18,8 @@ const IN_ANY_MODE = [
   'waits served after a take-over',
   'waits served in their order',
   'ends of keys told',
+  'masters replaced',
+  'manual failovers',
 ] as const;
 /** Memory caps and near caches are drawn in ecc mode only. */
 const IN_ECC_MODE = [

@@ -36,7 +36,10 @@ export function recover(world: World, clients: readonly SimClient[]): Recovery {
   void world.queue.finish();
   const look = (): void => {
     // Asked in any case: nodes whose cap cannot hold their part end the run, and refuse what the clients try.
-    const disagreement = world.mode.disagreement() ?? world.users.disagreement(world.nodes.map(({ host }) => host));
+    const disagreement =
+      world.mode.disagreement() ??
+      world.users.disagreement(world.nodes.map(({ host }) => host)) ??
+      world.discovery.disagreement();
     const problem = unanswered > 0 ? `${unanswered} clients wait for an answer` : (disagreement ?? world.queue.problem);
     if (problem !== undefined && time.nowMs < deadlineMs) {
       time.after(LOOK_EVERY_MS, look);

@@ -10,6 +10,7 @@ import type { PeerMessage, SnapshotMessage } from '../../src/raft/messages.js';
 import type { KvInput, KvResult } from '../checker/kv-model.js';
 import { HistoryRecorder } from '../checker/recorder.js';
 import { DatabaseWatch } from './databases.js';
+import { DiscoveryWatch } from './discovery-watch.js';
 import { SimDisk } from './disk.js';
 import { EccMode } from './ecc/ecc-mode.js';
 import { ExpiryWatch } from './expiry-watch.js';
@@ -66,6 +67,7 @@ export class World implements LifeWorld {
   readonly queue: QueueClients;
   readonly largeCollections: LargeCollections;
   readonly databases: DatabaseWatch;
+  readonly discovery: DiscoveryWatch;
   readonly expiry = new ExpiryWatch((invariant, details) => this.invariants.fail(invariant, details));
   readonly users = new UserWatch((invariant, details) => this.invariants.fail(invariant, details));
   readonly reach: Reach;
@@ -107,6 +109,13 @@ export class World implements LifeWorld {
       this.invariants.fail(invariant, details),
     );
     const fail = (invariant: string, details: string): void => this.invariants.fail(invariant, details);
+    this.discovery = new DiscoveryWatch({
+      time: this.time,
+      prng: new Prng(seed ^ 0x5e27),
+      reach: this.reach,
+      followsLeader: ecc === undefined,
+      fail,
+    });
     this.makers = new MakerWatch(this.reach, fail);
     this.hashes = new HashWorkload(this.reach, fail);
     this.queue = new QueueClients(this, new Prng(seed ^ 0x11575));
@@ -237,6 +246,12 @@ export class World implements LifeWorld {
       case 'dictionaries':
         this.trace.record(nowMs, host, 'dictionaries', event.index, event.dictionaries.open);
         return;
+      case 'discovery': {
+        const names = event.view.directory?.names.map(({ nodeId }) => nodeId);
+        this.trace.record(nowMs, host, 'masters', names?.join(), String(event.view.hasLeader));
+        this.discovery.onView(host, event.view);
+        return;
+      }
       case 'snapshot-due':
         this.trace.record(nowMs, host, 'snapshot due');
         return;
@@ -251,11 +266,13 @@ export class World implements LifeWorld {
 
   onLife(life: Life): void {
     this.queue.onLife(life);
+    this.discovery.onLife(life);
   }
 
   onEnded(host: string): void {
     this.mode.onEnded(host);
     this.users.onEnded(host);
+    this.discovery.onEnded(host);
   }
 
   /** The nodes where they are now, or will be when they are started again. */

@@ -15,7 +15,9 @@ import type { Execute } from './callers.js';
 
 function describeNode(service: RpcServer, scripts: NodeScripts, owners: SlotOwners | undefined): RedisNode {
   const identity = { runId: 'f'.repeat(40), version: '1.2.3', nodeId: 'n1', clusterId: 'c1', mode: 'raft' };
+  const pubSub = newPubSub(service.topology, '', scripts.engine.watch);
   return {
+    serverMode: owners === undefined ? 'standalone' : 'cluster',
     owners,
     servesUsersOnly: false,
     hangsUp: false,
@@ -23,7 +25,8 @@ function describeNode(service: RpcServer, scripts: NodeScripts, owners: SlotOwne
     ...identity,
     scripts,
     tunings: new Tunings(),
-    pubSub: newPubSub(service.topology, '', scripts.engine.watch),
+    pubSub,
+    broker: pubSub,
     evictionPolicy: 'noeviction',
     maxMemoryBytes: Infinity,
     isMaxMemoryDerived: false,

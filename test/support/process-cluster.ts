@@ -38,6 +38,7 @@ export interface NodePlan {
   readonly http: string;
   readonly redis: string;
   readonly redisCluster: string;
+  readonly sentinel: string;
 }
 
 /** Flags without their dashes. */
@@ -83,11 +84,11 @@ export class ProcessCluster {
 
   /** Plans nodes of these names, with ports of their own. */
   async plan(...ids: string[]): Promise<void> {
-    const ports = await freePorts(6 * ids.length);
+    const ports = await freePorts(7 * ids.length);
     const next = (): string => `127.0.0.1:${ports.pop()}`;
     for (const id of ids) {
       const ofNodes = { client: next(), control: next(), data: next(), http: next() };
-      this.plans.set(id, { id, ...ofNodes, redis: next(), redisCluster: next() });
+      this.plans.set(id, { id, ...ofNodes, redis: next(), redisCluster: next(), sentinel: next() });
     }
   }
 
@@ -194,9 +195,9 @@ export class ProcessCluster {
 
   private flagsOf(id: string): Record<string, string> {
     const { mode, code } = this.shape;
-    const { client, control, data, http, redis, redisCluster } = this.planOf(id);
+    const { client, control, data, http, redis, redisCluster, sentinel } = this.planOf(id);
     const peers = this.founders.map((founder) => `${founder}=${this.planOf(founder).control}`).join(',');
-    const ofRedis = { 'redis-listen': redis, 'redis-cluster-listen': redisCluster };
+    const ofRedis = { 'redis-listen': redis, 'redis-cluster-listen': redisCluster, 'sentinel-listen': sentinel };
     const listen = { listen: client, 'control-listen': control, 'http-listen': http, ...ofRedis };
     const ofMode = mode === 'raft' ? {} : { 'data-listen': data };
     const ofCode = code === undefined ? {} : { k: String(code.k), m: String(code.m) };

@@ -7,6 +7,7 @@
  */
 import { LIMITS } from '../../base/limits.js';
 import { Prng } from '../../base/prng.js';
+import type { FailoverRequest, NodeReport } from '../../cluster/discovery/directory.js';
 import type { DataReport, GroupEpoch } from '../../cluster/heartbeat.js';
 import { overdueFlushMs } from '../../cluster/ecc-timings.js';
 import type { Persist } from '../../cluster/members.js';
@@ -58,6 +59,8 @@ export class ControlActor implements PeerHandler {
   private readonly traffic: SnapshotTransfer;
   private readonly viewPublisher: ViewPublisher;
   private readonly clock: RaftClock;
+  /** What the main thread last reported for Sentinel discovery. */
+  private nodeReport: NodeReport | undefined;
   private disposed = false;
 
   constructor(options: ControlOptions, parts: ControlParts, context: ActorContext<ControlEvent>) {
@@ -177,6 +180,17 @@ export class ControlActor implements PeerHandler {
   /** In ecc mode: what the main thread has to say to the leader from now on. Renewed as it changes. */
   report(report: DataReport): void {
     this.participant?.onReport(report);
+  }
+
+  /** Sets where clients reach this node, and whether it accepts them. */
+  reportNode(report: NodeReport): void {
+    this.nodeReport = report;
+    this.pollDiscovery();
+  }
+
+  /** Asks the leader to move a master name. The request may be lost. */
+  requestFailover(request: FailoverRequest): void {
+    this.participant?.discovery.requestFailover(request);
   }
 
   /** In ecc mode: the main thread answers nothing any more, though the process goes on until it has written its memory. */
@@ -357,7 +371,9 @@ export class ControlActor implements PeerHandler {
 
   private onTicks(count: number, isAwake: boolean): void {
     // Nobody could be served here: leadership goes to somebody who can.
-    if (this.mainWatchdog.hangs(this.parts.scheduler.nowMs()) || this.isLogOverdue) return;
+    const isStalled = this.mainWatchdog.hangs(this.parts.scheduler.nowMs()) || this.isLogOverdue;
+    this.participant?.discovery.onTicks(count);
+    if (isStalled) return this.pollDiscovery();
     for (let i = 0; i < count; i++) this.participant?.tick();
     if (!isAwake) return;
     this.participant?.onAwake();
@@ -380,6 +396,16 @@ export class ControlActor implements PeerHandler {
   private emitView(): void {
     const { participant } = this;
     this.viewPublisher.tell(participant?.status(), participant?.hearsay, this.founding);
+    this.pollDiscovery();
+  }
+
+  private pollDiscovery(): void {
+    const { participant, nodeReport } = this;
+    if (participant === undefined || nodeReport === undefined || this.disposed) return;
+    // A main thread that hangs cannot withdraw its report.
+    const isAccepting = nodeReport.isAccepting && !this.mainWatchdog.isHung;
+    participant.discovery.setReport({ ...nodeReport, isAccepting });
+    participant.discovery.poll();
   }
 }
 

@@ -1,5 +1,9 @@
-/** What control threads say to each other beside Raft's messages: one byte that tells the kind, then the message. */
+/**
+ * The messages between control threads other than Raft's, and the encoding of cluster version 1, which has heartbeats only: one byte for
+ * the kind, then the message. Later versions use protobuf (grpc/control-messages.ts).
+ */
 import { MalformedBytes } from '../../base/byte-reader.js';
+import type { DiscoveryMessage } from '../../cluster/discovery/directory.js';
 import {
   decodeHeartbeat,
   decodeHeartbeatReply,
@@ -8,13 +12,19 @@ import {
 } from '../../cluster/heartbeat-codec.js';
 import type { Heartbeat, HeartbeatReply } from '../../cluster/heartbeat.js';
 
-export type ControlMessage =
+export type ControlMessage = HeartbeatMessage | DiscoveryMessage;
+
+export type HeartbeatMessage =
   | { readonly type: 'heartbeat'; readonly heartbeat: Heartbeat }
   | { readonly type: 'heartbeat-reply'; readonly reply: HeartbeatReply };
 
 const KIND = { heartbeat: 1, 'heartbeat-reply': 2 } as const;
 
-export function encodeControlMessage(message: ControlMessage): Uint8Array<ArrayBuffer> {
+export function isHeartbeatMessage(message: ControlMessage): message is HeartbeatMessage {
+  return message.type === 'heartbeat' || message.type === 'heartbeat-reply';
+}
+
+export function encodeControlMessage(message: HeartbeatMessage): Uint8Array<ArrayBuffer> {
   const body = message.type === 'heartbeat' ? encodeHeartbeat(message.heartbeat) : encodeHeartbeatReply(message.reply);
   const bytes = new Uint8Array(1 + body.length);
   bytes[0] = KIND[message.type];
@@ -23,7 +33,7 @@ export function encodeControlMessage(message: ControlMessage): Uint8Array<ArrayB
 }
 
 /** Throws MalformedBytes. */
-export function decodeControlMessage(bytes: Uint8Array): ControlMessage {
+export function decodeControlMessage(bytes: Uint8Array): HeartbeatMessage {
   const body = bytes.subarray(1);
   switch (bytes[0]) {
     case KIND.heartbeat:

@@ -11,7 +11,7 @@ import type { Entry, SnapshotMetadata } from '../../raft/types.js';
 import { HeartbeatMonitor } from '../heartbeat-monitor.js';
 import type { RaftStateMachine } from '../raft-state-machine.js';
 import type { ClusterState } from './cluster-state.js';
-import type { ControlMessage } from './control-message.js';
+import type { HeartbeatMessage } from './control-message.js';
 import type { ControlParts, EccOptions } from './control-options.js';
 import type { DataLosses } from './data-losses.js';
 import type { ControlEvent } from './events.js';
@@ -117,7 +117,7 @@ export class EccControl {
     return this.monitor?.drains;
   }
 
-  onControl(from: ControlSender, message: ControlMessage): void {
+  onControl(from: ControlSender, message: HeartbeatMessage): void {
     switch (message.type) {
       case 'heartbeat':
         this.onHeartbeat(from, message.heartbeat);

@@ -4,6 +4,7 @@ import type { ClusterMap } from '../../cluster/cluster-map.js';
 import type { ClusterView } from '../../cluster/view.js';
 import type { GroupEpoch, GroupTrouble } from '../../cluster/heartbeat.js';
 import type { Dictionaries } from '../../cluster/dictionaries.js';
+import type { DiscoveryView } from '../../cluster/discovery/discovery-view.js';
 import type { Users } from '../../cluster/users.js';
 import type { DropReason, Refusal } from '../../raft/messages.js';
 import type { Entry } from '../../raft/types.js';
@@ -45,6 +46,8 @@ export type ControlEvent =
   | { readonly type: 'leave-refused' }
   /** In ecc mode: of which groups too few members are up, as the leader has it now. */
   | { readonly type: 'troubles'; readonly troubles: readonly GroupTrouble[] }
+  /** What this node knows about the Sentinel directory has changed. */
+  | { readonly type: 'discovery'; readonly view: DiscoveryView }
   /** The log has grown: a snapshot should be cut, and told to the control side by `snapshotWritten`. */
   | { readonly type: 'snapshot-due' }
   /** Somebody has not proven to be a node of this cluster. */

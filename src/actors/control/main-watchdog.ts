@@ -21,6 +21,11 @@ export class MainWatchdog {
     this.onChange = onChange;
   }
 
+  /** The last answer of `hangs`. */
+  get isHung(): boolean {
+    return this.hung;
+  }
+
   /** To be asked regularly. @param nowMs monotonic. */
   hangs(nowMs: number): boolean {
     const pulse = this.pulse();

@@ -24,9 +24,10 @@ import { HANDED_OVER_BYTES, handOver } from '../runtime/hand-over.js';
 import { askRaft } from './ask-raft.js';
 import type { ClusterIdentity } from './cluster-identity.js';
 import type { ClusterState, UserTable } from './cluster-state.js';
-import type { ControlMessage } from './control-message.js';
+import { type ControlMessage, isHeartbeatMessage } from './control-message.js';
 import { type ControlOptions, type ControlParts, type ControlRequests, DEFAULT_FLOW } from './control-options.js';
 import type { DataLosses } from './data-losses.js';
+import { DiscoveryDriver } from './discovery-driver.js';
 import { EccControl } from './ecc-control.js';
 import type { ControlEvent } from './events.js';
 import type { Leading } from './join-requests.js';
@@ -58,6 +59,7 @@ export interface ParticipantParts extends Omit<ControlParts, 'files' | 'close'> 
 }
 
 export class Participant {
+  readonly discovery: DiscoveryDriver;
   private readonly parts: ParticipantParts;
   private readonly raft: RaftStateMachine;
   private readonly membership: Membership;
@@ -96,7 +98,15 @@ export class Participant {
     const speaker = identity.speaker();
     this.membership.onSpeaker(speaker);
     const { ecc } = options;
-    const { tickMs, heartbeatTicks } = options.timings;
+    const { tickMs, heartbeatTicks, electionTicks } = options.timings;
+    const { raftId, nodeId } = speaker;
+    this.discovery = new DiscoveryDriver({
+      options: { raftId, nodeId, followsLeader: ecc === undefined, heartbeatTicks, electionTicks },
+      raft,
+      members,
+      transport,
+      emit: (view) => parts.emit({ type: 'discovery', view }),
+    });
     const raftHeartbeatMs = tickMs * heartbeatTicks;
     if (ecc !== undefined) this.ecc = new EccControl({ ...parts, ecc, speaker, raft: this.raft, raftHeartbeatMs });
   }
@@ -151,6 +161,7 @@ export class Participant {
   }
 
   onPeerMessages(messages: readonly PeerMessage[]): void {
+    this.discovery.onRaftMessages(messages);
     try {
       this.raft.step(messages);
     } catch (error) {
@@ -160,7 +171,8 @@ export class Participant {
   }
 
   onControl(from: ControlSender, message: ControlMessage): void {
-    this.ecc?.onControl(from, message);
+    if (isHeartbeatMessage(message)) this.ecc?.onControl(from, message);
+    else this.discovery.onMessage(from, message);
   }
 
   /** In ecc mode: what the main thread has to say to the leader from now on. */

@@ -199,7 +199,8 @@ export class Router extends RequestRouter<RouterParts> {
         if (!this.leads() && this.writes.hasUploads) this.flushLater();
         return;
       case 'connection-refused':
-        return; // counted by the node
+      case 'discovery':
+        return; // handled by the node
       case 'obstacle':
         this.obstacle = event.message;
         return;

@@ -235,6 +235,7 @@ export class SpawnedCluster {
       'redis-listen': `${host}:${ports.redisPort}`,
       'redis-cluster-listen': `${host}:${ports.redisClusterPort}`,
       'redis-advertise': `${host}:${ports.redisClusterPort}`,
+      'sentinel-listen': 'off',
       'advertise-host': advertisedHost,
       'data-dir': data,
       'log-level': this.logLevel,

@@ -63,7 +63,7 @@ export function guestOf(pubSub: PubSub, connection: Connection, visitor: Visitor
     const { from, user } = visitor;
     return { from, protocol: 'gRPC', user: user?.name ?? '', listening: Number(listening.size > 0) };
   };
-  pubSub.guests.add(describe);
+  pubSub.guests.set(connection, describe);
   // Nobody unknown has the node keep memory for him.
   if (visitor.isFree() || visitor.user !== undefined) connection.maxPayloadBytes = MAX_PAYLOAD_BYTES;
 
@@ -71,7 +71,7 @@ export function guestOf(pubSub: PubSub, connection: Connection, visitor: Visitor
     connection,
     answer,
     onClosed: () => {
-      pubSub.guests.delete(describe);
+      pubSub.guests.delete(connection);
       for (const number of [...listening.keys()]) stop(number);
     },
   });

@@ -25,6 +25,7 @@ import { Channels, Message, type Subject, type Subscriber } from './channels.js'
 import { Notifications } from './notifications.js';
 import { MAX_PAYLOAD_BYTES, PeerLink } from './peer-link.js';
 import type { Answer, Question } from './questions.js';
+import { mayUseChannel } from './rights.js';
 
 /** A node that could not be reached is tried again after this. */
 const PAUSE_MS = 500;
@@ -53,8 +54,9 @@ export class PubSub {
   private readonly lost = new Map<string, number>();
   /** Nodes that have a link to this one. */
   private readonly heardBy = new Map<string, Connection>();
-  /** Links of the client library: each tells who is there. */
-  readonly guests = new Set<() => Connected>();
+  /** The links of the client library, each with a function that describes its client. */
+  readonly guests = new Map<Connection, () => Connected>();
+  readonly mayUse = mayUseChannel;
   private heardCheck: NodeJS.Timeout | undefined;
   /** Clients of this node that wait for what a key will have. */
   readonly waits: Waits;
@@ -162,6 +164,13 @@ export class PubSub {
         if (!this.here.isEmpty) this.checkLater();
       },
     });
+  }
+
+  /** Closes the links of the client library, which then subscribes at another node. Returns their number. */
+  disconnectGuests(): number {
+    const connections = [...this.guests.keys()];
+    for (const connection of connections) connection.close();
+    return connections.length;
   }
 
   close(): void {

@@ -331,4 +331,25 @@ export const MUTATIONS = [
     find: 'if (this.underWay?.script.isOvertaken === true) this.drop();',
     put: 'if (this.underWay?.script.isOvertaken === true && !this.isReady) this.drop();',
   },
+  {
+    name: 'overtaken-directory-adopted',
+    breaks: 'a Sentinel directory is never replaced by an older one',
+    file: 'src/cluster/discovery/discovery.ts',
+    find: 'if (this.adopt(message.directory)) this.refreshedTick = this.now;',
+    put: 'this.directory = message.directory; this.refreshedTick = this.now;',
+  },
+  {
+    name: 'master-returns-to-first-node',
+    breaks: 'the master name stays on a node that is up',
+    file: 'src/cluster/discovery/discovery.ts',
+    find: 'preferred: options.followsLeader ? options.nodeId : undefined,',
+    put: 'preferred: nodes.find(({ isUp }) => isUp)?.nodeId,',
+  },
+  {
+    name: 'node-report-sent-once',
+    breaks: 'a node repeats its report until the directory reflects it',
+    file: 'src/cluster/discovery/discovery.ts',
+    find: 'if (isRepetition && (isReflected || this.now - lastReported.tick < this.intervalTicks)) return NOTHING;',
+    put: 'if (isRepetition || (isReflected && this.now < 0)) return NOTHING;',
+  },
 ];

@@ -73,9 +73,54 @@ export interface RaftMessages {
   controlMessages: ControlMessage[];
 }
 
-/** What control threads of ecc mode tell each other beside Raft's messages. src/cluster/heartbeat.ts says what the fields mean. */
+/**
+ * Messages between control threads other than Raft's. A node ignores a kind that it does not know. The fields are documented in
+ * src/cluster/heartbeat.ts (ecc mode) and src/cluster/discovery/directory.ts.
+ */
 export interface ControlMessage {
-  kind: { $case: "heartbeat"; value: Heartbeat } | { $case: "reply"; value: HeartbeatReply } | undefined;
+  kind:
+    | { $case: "heartbeat"; value: Heartbeat }
+    | { $case: "reply"; value: HeartbeatReply }
+    | { $case: "directory"; value: Directory }
+    | { $case: "nodeReport"; value: NodeReport }
+    | { $case: "failover"; value: FailoverRequest }
+    | undefined;
+}
+
+export interface Directory {
+  term: number;
+  sequence: number;
+  nodes: DirectoryNode[];
+  names: NameAssignment[];
+  usedNames: number[];
+}
+
+export interface DirectoryNode {
+  nodeId: string;
+  runId: string;
+  redisAddress: string;
+  sentinelAddress: string;
+  isUp: boolean;
+}
+
+export interface NameAssignment {
+  nodeId: string;
+  epoch: number;
+  forcedFrom: string;
+}
+
+export interface NodeReport {
+  runId: string;
+  redisAddress: string;
+  sentinelAddress: string;
+  isAccepting: boolean;
+  inherited: Directory | undefined;
+  usedNames: number[];
+}
+
+export interface FailoverRequest {
+  index: number;
+  epoch: number;
 }
 
 export interface Heartbeat {
@@ -772,6 +817,15 @@ export const ControlMessage: MessageFns<ControlMessage> = {
       case "reply":
         HeartbeatReply.encode(message.kind.value, writer.uint32(18).fork()).join();
         break;
+      case "directory":
+        Directory.encode(message.kind.value, writer.uint32(26).fork()).join();
+        break;
+      case "nodeReport":
+        NodeReport.encode(message.kind.value, writer.uint32(34).fork()).join();
+        break;
+      case "failover":
+        FailoverRequest.encode(message.kind.value, writer.uint32(42).fork()).join();
+        break;
     }
     return writer;
   },
@@ -803,6 +857,464 @@ export const ControlMessage: MessageFns<ControlMessage> = {
             }
 
             message.kind = { $case: "reply", value: HeartbeatReply.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.kind = { $case: "directory", value: Directory.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.kind = { $case: "nodeReport", value: NodeReport.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.kind = { $case: "failover", value: FailoverRequest.decode(reader, reader.uint32()) };
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseDirectory(): Directory {
+  return { term: 0, sequence: 0, nodes: [], names: [], usedNames: [] };
+}
+
+export const Directory: MessageFns<Directory> = {
+  encode(message: Directory, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.term !== 0) {
+      writer.uint32(8).uint64(message.term);
+    }
+    if (message.sequence !== 0) {
+      writer.uint32(16).uint64(message.sequence);
+    }
+    for (const v of message.nodes) {
+      DirectoryNode.encode(v!, writer.uint32(26).fork()).join();
+    }
+    for (const v of message.names) {
+      NameAssignment.encode(v!, writer.uint32(34).fork()).join();
+    }
+    if (message.usedNames.length !== 0) {
+      writer.uint32(42).fork();
+      for (const v of message.usedNames) {
+        writer.uint32(v);
+      }
+      writer.join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Directory {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseDirectory();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.term = longToNumber(reader.uint64());
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.sequence = longToNumber(reader.uint64());
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.nodes.push(DirectoryNode.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.names.push(NameAssignment.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 5: {
+            if (tag === 40) {
+              message.usedNames.push(reader.uint32());
+
+              continue;
+            }
+
+            if (tag === 42) {
+              const end2 = reader.uint32() + reader.pos;
+              while (reader.pos < end2) {
+                message.usedNames.push(reader.uint32());
+              }
+
+              continue;
+            }
+
+            break;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseDirectoryNode(): DirectoryNode {
+  return { nodeId: "", runId: "", redisAddress: "", sentinelAddress: "", isUp: false };
+}
+
+export const DirectoryNode: MessageFns<DirectoryNode> = {
+  encode(message: DirectoryNode, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.nodeId !== "") {
+      writer.uint32(10).string(message.nodeId);
+    }
+    if (message.runId !== "") {
+      writer.uint32(18).string(message.runId);
+    }
+    if (message.redisAddress !== "") {
+      writer.uint32(26).string(message.redisAddress);
+    }
+    if (message.sentinelAddress !== "") {
+      writer.uint32(34).string(message.sentinelAddress);
+    }
+    if (message.isUp !== false) {
+      writer.uint32(40).bool(message.isUp);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): DirectoryNode {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseDirectoryNode();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.nodeId = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.runId = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.redisAddress = reader.string();
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.sentinelAddress = reader.string();
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.isUp = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseNameAssignment(): NameAssignment {
+  return { nodeId: "", epoch: 0, forcedFrom: "" };
+}
+
+export const NameAssignment: MessageFns<NameAssignment> = {
+  encode(message: NameAssignment, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.nodeId !== "") {
+      writer.uint32(10).string(message.nodeId);
+    }
+    if (message.epoch !== 0) {
+      writer.uint32(16).uint64(message.epoch);
+    }
+    if (message.forcedFrom !== "") {
+      writer.uint32(26).string(message.forcedFrom);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): NameAssignment {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseNameAssignment();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.nodeId = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.epoch = longToNumber(reader.uint64());
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.forcedFrom = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseNodeReport(): NodeReport {
+  return { runId: "", redisAddress: "", sentinelAddress: "", isAccepting: false, inherited: undefined, usedNames: [] };
+}
+
+export const NodeReport: MessageFns<NodeReport> = {
+  encode(message: NodeReport, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.runId !== "") {
+      writer.uint32(10).string(message.runId);
+    }
+    if (message.redisAddress !== "") {
+      writer.uint32(18).string(message.redisAddress);
+    }
+    if (message.sentinelAddress !== "") {
+      writer.uint32(26).string(message.sentinelAddress);
+    }
+    if (message.isAccepting !== false) {
+      writer.uint32(32).bool(message.isAccepting);
+    }
+    if (message.inherited !== undefined) {
+      Directory.encode(message.inherited, writer.uint32(42).fork()).join();
+    }
+    if (message.usedNames.length !== 0) {
+      writer.uint32(50).fork();
+      for (const v of message.usedNames) {
+        writer.uint32(v);
+      }
+      writer.join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): NodeReport {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseNodeReport();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.runId = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.redisAddress = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.sentinelAddress = reader.string();
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.isAccepting = reader.bool();
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.inherited = Directory.decode(reader, reader.uint32());
+            continue;
+          }
+          case 6: {
+            if (tag === 48) {
+              message.usedNames.push(reader.uint32());
+
+              continue;
+            }
+
+            if (tag === 50) {
+              const end2 = reader.uint32() + reader.pos;
+              while (reader.pos < end2) {
+                message.usedNames.push(reader.uint32());
+              }
+
+              continue;
+            }
+
+            break;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseFailoverRequest(): FailoverRequest {
+  return { index: 0, epoch: 0 };
+}
+
+export const FailoverRequest: MessageFns<FailoverRequest> = {
+  encode(message: FailoverRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.index !== 0) {
+      writer.uint32(8).uint32(message.index);
+    }
+    if (message.epoch !== 0) {
+      writer.uint32(16).uint64(message.epoch);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): FailoverRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseFailoverRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.index = reader.uint32();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.epoch = longToNumber(reader.uint64());
             continue;
           }
         }

@@ -1,0 +1,114 @@
+/**
+ * Moves Redis clients away from a node that cannot serve them (docs/client-failover.md). The node reports its availability for Sentinel
+ * discovery, keeps its Sentinel port up to date, and closes its connections once it has been unavailable for a few seconds.
+ */
+import type { Logger } from '../base/log.js';
+import type { NodeReport } from '../cluster/discovery/directory.js';
+import { type DiscoveryView, NO_DISCOVERY, resolveMasters } from '../cluster/discovery/discovery-view.js';
+import type { ClusterView } from '../cluster/view.js';
+import type { Sentinel } from '../redis/sentinel/sentinel.js';
+import type { NodeConfig } from './config.js';
+import type { RedisPorts } from './redis-ports.js';
+
+/** Connections survive an outage that is shorter than this, such as an election. */
+const SHED_AFTER_MS = 3_000;
+const SHED_AFTER_ELECTION_TIMEOUTS = 4;
+/** How long a stopping node waits until no master name points to it. */
+const WITHDRAW_TIMEOUT_MS = 1_500;
+
+export interface ClientFailoverDeps {
+  readonly config: Pick<NodeConfig, 'nodeId' | 'timings'>;
+  readonly logger: Logger;
+  readonly sentinel: Sentinel;
+  readonly ports: Pick<RedisPorts, 'endpoints' | 'disconnectClients'>;
+  readonly clusterView: () => Pick<ClusterView, 'size' | 'up' | 'needed'> | undefined;
+  /** Whether the node has loaded its data and knows the users. */
+  readonly hasStarted: () => boolean;
+  /** Returns why the node cannot serve even if there is a leader: too few nodes are up, or its disk hangs. */
+  readonly outage: () => string | undefined;
+  readonly report: (report: NodeReport) => void;
+  /** Closes the Pub/Sub links of the client library, and returns their number. */
+  readonly disconnectSubscribers: () => number;
+}
+
+export class ClientFailover {
+  private readonly deps: ClientFailoverDeps;
+  private readonly shedAfterMs: number;
+  private view = NO_DISCOVERY;
+  private reported = '';
+  private isWithdrawn = false;
+  /** Clients may connect to a node that is still waiting for its cluster. They are not disconnected. */
+  private hasServed = false;
+  /** When the clients are next disconnected; undefined while the node can serve. */
+  private shedAtMs: number | undefined;
+
+  constructor(deps: ClientFailoverDeps) {
+    this.deps = deps;
+    const { tickMs, electionTicks } = deps.config.timings;
+    this.shedAfterMs = Math.max(SHED_AFTER_MS, SHED_AFTER_ELECTION_TIMEOUTS * electionTicks * tickMs);
+  }
+
+  onView(view: DiscoveryView): void {
+    const { config, ports, logger } = this.deps;
+    const before = this.view.directory?.names ?? [];
+    this.view = view;
+    const isForcedAway = view.directory?.names.some(
+      ({ forcedFrom }, index) => forcedFrom === config.nodeId && before[index]?.nodeId === config.nodeId,
+    );
+    if (isForcedAway !== true) return;
+    // Redis does the same after a failover: most clients ask a Sentinel only when they reconnect.
+    const connections = ports.disconnectClients(0, 'standalone');
+    logger.info(
+      { connections },
+      'SENTINEL FAILOVER moved a master name to another node; closing the Redis connections',
+    );
+  }
+
+  /** Must be called after every change of the cluster's state, and several times a second. */
+  update(nowMs: number): void {
+    const { config, sentinel, ports, clusterView, hasStarted, outage } = this.deps;
+    const { view } = this;
+    const ownProblem = this.isWithdrawn ? 'the node is stopping' : hasStarted() ? outage() : 'the node is starting';
+    const problem = ownProblem ?? (view.hasLeader ? undefined : 'the node cannot reach a leader');
+    const status = { isAccepting: ownProblem === undefined, usedNames: sentinel.usedNames };
+    this.maybeReport({ ...ports.endpoints('shared'), ...status });
+    const masters = resolveMasters(view, config.nodeId, { ...ports.endpoints('local'), ...status });
+    const { up = 1, needed = 1, size = 1 } = clusterView() ?? {};
+    sentinel.update({ view, masters, problem, quorum: { up, needed } });
+    this.hasServed ||= problem === undefined;
+    // The clients of a single node have nowhere else to go, and a stopping node closes its connections itself.
+    this.maybeShed(this.hasServed && size > 1 && !this.isWithdrawn ? problem : undefined, nowMs);
+  }
+
+  /** Reports that the node is stopping. Resolves when its names have moved, when no other node can take them, or after a timeout. */
+  async withdraw(): Promise<void> {
+    const { config, sentinel } = this.deps;
+    this.isWithdrawn = true;
+    this.update(performance.now());
+    const isUp = (): boolean =>
+      this.view.directory?.nodes.some((node) => node.nodeId === config.nodeId && node.isUp) === true;
+    await sentinel.until(() => !this.view.hasLeader || !isUp(), WITHDRAW_TIMEOUT_MS);
+  }
+
+  private maybeReport(report: NodeReport): void {
+    const text = JSON.stringify(report);
+    if (text !== this.reported) this.deps.report(report);
+    this.reported = text;
+  }
+
+  /** It repeats while the problem lasts, because a load balancer without health checks sends new connections here. */
+  private maybeShed(problem: string | undefined, nowMs: number): void {
+    if (problem === undefined) {
+      this.shedAtMs = undefined;
+      return;
+    }
+    this.shedAtMs ??= nowMs + this.shedAfterMs;
+    if (nowMs < this.shedAtMs) return;
+    this.shedAtMs = nowMs + this.shedAfterMs;
+    const { ports, disconnectSubscribers, logger } = this.deps;
+    // A new connection is left alone, so that its client gets the error that explains the outage.
+    const connections = ports.disconnectClients(this.shedAfterMs / 2) + disconnectSubscribers();
+    if (connections > 0)
+      logger.warn({ connections, reason: problem }, 'closing client connections: the node cannot serve');
+  }
+}

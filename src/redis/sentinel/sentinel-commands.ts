@@ -1,0 +1,138 @@
+/** The command table of the Sentinel port: `SENTINEL`, its own `INFO` and `ROLE`, and the connection commands of the data port. */
+import type { Master } from '../../cluster/discovery/discovery-view.js';
+import { COMMANDS } from '../command-table.js';
+import { helpOf } from '../command-rows.js';
+import { arg, type Command, CommandError, NO_KEYS, word } from '../command.js';
+import { HUNG_UP, type RedisClient } from '../redis-client.js';
+import { OK, type Reply } from '../replies.js';
+import { introspectionCommands, PROCESS_SECTIONS } from '../server-commands.js';
+import { describeMaster, describePeer, sentinelInfo } from './sentinel-replies.js';
+import { hostAndPort, type Sentinel } from './sentinel.js';
+
+/** How long a query waits for a master, for example during an election, before the client is sent to the next Sentinel. */
+const RESOLVE_TIMEOUT_MS = 1_000;
+const SHARED = 'hello auth ping quit reset client subscribe unsubscribe psubscribe punsubscribe'.split(' ');
+/** Subcommands of Redis that configure its monitoring or belong to its election. */
+const UNSUPPORTED =
+  'config debug flushconfig info-cache is-master-down-by-addr monitor pending-scripts remove reset set simulate-failure'.split(
+    ' ',
+  );
+
+interface Query {
+  readonly sentinel: Sentinel;
+  readonly index: number;
+  readonly master: Master;
+}
+
+/**
+ * The subcommands that take a master name. No replicas are listed: clients check that a replica reports `role:slave`, and every node
+ * reports `role:master`.
+ */
+const QUERIES: ReadonlyMap<string, (query: Query) => Reply> = new Map<string, (query: Query) => Reply>([
+  ['get-master-addr-by-name', ({ master }) => hostAndPort(master.node.redisAddress)],
+  ['master', ({ sentinel, index, master }) => describeMaster(sentinel, index, master)],
+  ['sentinels', ({ sentinel }) => sentinel.peers.map((peer) => describePeer(sentinel, peer))],
+  ['replicas', () => []],
+  ['slaves', () => []],
+]);
+
+const WITH_NAME = [...QUERIES.keys(), 'ckquorum', 'failover'];
+const WITHOUT_NAME = ['masters', 'myid', 'help'];
+
+const SENTINEL: Omit<Command, 'run'> = {
+  name: 'sentinel',
+  arity: -2,
+  flags: ['loading', 'stale'],
+  keys: NO_KEYS,
+  group: 'server',
+  since: '2.8.4',
+  usage:
+    'GET-MASTER-ADDR-BY-NAME name | MASTER name | MASTERS | SENTINELS name | REPLICAS name | SLAVES name | CKQUORUM name | FAILOVER name | MYID',
+  summary: 'Returns the node that clients should connect to, or moves them to another node',
+};
+
+export function sentinelCommands(sentinel: Sentinel): ReadonlyMap<string, Command> {
+  const table = new Map([...COMMANDS].filter(([name]) => SHARED.includes(name)));
+  const own: readonly Command[] = [
+    { ...SENTINEL, run: (client, args) => runSubcommand(sentinel, client, args) },
+    {
+      ...SENTINEL,
+      name: 'role',
+      arity: 1,
+      since: '2.8.12',
+      usage: '',
+      summary: 'Returns `sentinel` and the master names',
+      run: () => ['sentinel', sentinel.names],
+    },
+    ...introspectionCommands(table, { ...PROCESS_SECTIONS, sentinel: () => sentinelInfo(sentinel) }),
+  ];
+  for (const command of own) table.set(command.name, command);
+  return table;
+}
+
+async function runSubcommand(sentinel: Sentinel, client: RedisClient, args: readonly Buffer[]): Promise<Reply> {
+  const subcommand = word(args, 0);
+  checkSubcommand(subcommand, args);
+  if (subcommand === 'help') return helpOf(SENTINEL);
+  if (subcommand === 'myid') return client.node.runId;
+  const name = args[1]?.toString() ?? '';
+  if (subcommand === 'ckquorum') return checkQuorum(sentinel, name);
+
+  const isResolved = (): boolean => !client.visitor.mustWait && !sentinel.state.masters.includes(undefined);
+  if (!(await sentinel.until(isResolved, RESOLVE_TIMEOUT_MS))) {
+    if (subcommand === 'failover') throw noQuorum(sentinel);
+    // Clients disagree about errors and empty replies, but all of them try the next Sentinel when the connection closes.
+    client.cutOff();
+    return HUNG_UP;
+  }
+  // The users may have become known while the query waited.
+  client.visitor.may(subcommand === 'failover' ? 'admin' : 'read');
+  const { masters } = sentinel.state;
+  if (subcommand === 'masters') {
+    return masters.flatMap((master, index) => (master === undefined ? [] : [describeMaster(sentinel, index, master)]));
+  }
+  const index = sentinel.lookUp(name);
+  const master = index === undefined ? undefined : masters[index];
+  if (index === undefined || master === undefined) {
+    if (subcommand === 'get-master-addr-by-name') return { type: 'no-array' };
+    throw noSuchMaster();
+  }
+  return QUERIES.get(subcommand)?.({ sentinel, index, master }) ?? failOver(sentinel, index);
+}
+
+function checkSubcommand(subcommand: string, args: readonly Buffer[]): void {
+  if (UNSUPPORTED.includes(subcommand)) {
+    const reason = 'the cluster monitors its own nodes, and --sentinel-name sets the master name';
+    throw new CommandError(`ERR SENTINEL ${subcommand.toUpperCase()} is not supported: ${reason}`);
+  }
+  const words = WITH_NAME.includes(subcommand) ? 2 : WITHOUT_NAME.includes(subcommand) ? 1 : undefined;
+  if (words === undefined) {
+    throw new CommandError(`ERR unknown subcommand '${arg(args, 0).toString().slice(0, 128)}'. Try SENTINEL HELP.`);
+  }
+  if (args.length !== words) {
+    throw new CommandError(`ERR wrong number of arguments for 'sentinel|${subcommand}' command`);
+  }
+}
+
+function checkQuorum(sentinel: Sentinel, name: string): Reply {
+  const { problem, quorum } = sentinel.state;
+  if (!sentinel.names.includes(name)) throw noSuchMaster();
+  if (problem !== undefined) throw noQuorum(sentinel);
+  return { type: 'status', text: `OK ${quorum.up} usable Sentinels. Quorum and failover authorization can be reached` };
+}
+
+async function failOver(sentinel: Sentinel, index: number): Promise<Reply> {
+  const outcome = await sentinel.failOver(index);
+  if (outcome === 'no-candidate') throw new CommandError('NOGOODSLAVE No other node can take over this name');
+  if (outcome === 'timed-out') throw new CommandError('TRYAGAIN the leader has not moved the name');
+  return OK;
+}
+
+function noSuchMaster(): CommandError {
+  return new CommandError('ERR No such master with that name');
+}
+
+function noQuorum({ state }: Sentinel): CommandError {
+  const reason = state.problem ?? 'no node accepts Redis clients';
+  return new CommandError(`NOQUORUM ${state.quorum.up} usable Sentinels. This node cannot name a master: ${reason}`);
+}

@@ -1,0 +1,175 @@
+/** The state behind a Sentinel port: the master of each name as this node resolves it, and the events that announce a change. */
+import { parseAddress } from '../../base/address.js';
+import { planFailover } from '../../cluster/discovery/assign-names.js';
+import type { DirectoryNode, FailoverRequest } from '../../cluster/discovery/directory.js';
+import { type DiscoveryView, type Master, NO_DISCOVERY } from '../../cluster/discovery/discovery-view.js';
+import { Channels, Message, type Subject, type Subscriber } from '../../links/pubsub/channels.js';
+import type { Visitor } from '../../service/access.js';
+import type { Broker } from '../subscriptions.js';
+
+/** A failover request may be lost, so it is repeated at this interval. */
+const FAILOVER_RETRY_MS = 250;
+export const FAILOVER_TIMEOUT_MS = 5_000;
+
+export interface SentinelDeps {
+  readonly nodeId: string;
+  /** The name of index 0. */
+  readonly masterName: string;
+  /** How long the leader waits for a silent node before it moves its names. */
+  readonly downAfterMs: number;
+  readonly requestFailover: (request: FailoverRequest) => void;
+}
+
+export interface SentinelState {
+  readonly view: DiscoveryView;
+  /** By the index of the name; undefined where this node cannot resolve it. */
+  readonly masters: readonly (Master | undefined)[];
+  /** Why this node cannot serve, or undefined if it can. */
+  readonly problem: string | undefined;
+  /** How many nodes are up, and how many the cluster needs. */
+  readonly quorum: { readonly up: number; readonly needed: number };
+}
+
+export type FailoverOutcome = 'moved' | 'no-candidate' | 'timed-out';
+
+export class Sentinel implements Broker {
+  readonly downAfterMs: number;
+  private readonly deps: SentinelDeps;
+  private readonly channels = new Channels();
+  private readonly waiters = new Set<() => void>();
+  private readonly requested = new Set<number>();
+  /** The last master of each name. It outlives a period without an answer, so that the next master is announced as a switch. */
+  private readonly announced: Master[] = [];
+  private current: SentinelState = {
+    view: NO_DISCOVERY,
+    masters: [undefined],
+    problem: 'the node is starting',
+    quorum: { up: 0, needed: 1 },
+  };
+
+  constructor(deps: SentinelDeps) {
+    this.deps = deps;
+    this.downAfterMs = deps.downAfterMs;
+  }
+
+  get state(): SentinelState {
+    return this.current;
+  }
+
+  get names(): readonly string[] {
+    return this.current.masters.map((_, index) => this.nameOf(index));
+  }
+
+  /** The indexes of the numbered names that clients have asked this node for, in ascending order. */
+  get usedNames(): readonly number[] {
+    return [...this.requested].sort((a, b) => a - b);
+  }
+
+  /** The other nodes whose Sentinel port clients can reach. */
+  get peers(): readonly DirectoryNode[] {
+    const nodes = this.current.view.directory?.nodes ?? [];
+    return nodes.filter(({ nodeId, sentinelAddress }) => nodeId !== this.deps.nodeId && sentinelAddress !== '');
+  }
+
+  nameOf(index: number): string {
+    return index === 0 ? this.deps.masterName : `${this.deps.masterName}-${index}`;
+  }
+
+  /** Returns the index of a name that a client asks for, and notes that the name is in use. */
+  lookUp(name: string): number | undefined {
+    const index = this.names.indexOf(name);
+    if (index > 0) this.requested.add(index);
+    return index < 0 ? undefined : index;
+  }
+
+  update(state: SentinelState): void {
+    const peersBefore = this.peers;
+    this.current = state;
+    for (const [index, master] of state.masters.entries()) {
+      if (master !== undefined) this.announceMaster(index, master);
+    }
+    for (const peer of this.peers) {
+      const before = peersBefore.find(({ nodeId }) => nodeId === peer.nodeId);
+      this.announcePeer(before, peer);
+    }
+    for (const check of [...this.waiters]) check();
+  }
+
+  /** Resolves with true as soon as `condition` holds, and with false after the timeout. */
+  until(condition: () => boolean, timeoutMs: number): Promise<boolean> {
+    if (condition()) return Promise.resolve(true);
+    return new Promise((resolve) => {
+      const finish = (holds: boolean): void => {
+        clearTimeout(timer);
+        this.waiters.delete(check);
+        resolve(holds);
+      };
+      const check = (): void => {
+        if (condition()) finish(true);
+      };
+      const timer = setTimeout(() => finish(false), timeoutMs);
+      this.waiters.add(check);
+    });
+  }
+
+  /** Moves a name to another node, and resolves when this node has seen the move. */
+  async failOver(index: number): Promise<FailoverOutcome> {
+    const { names = [], nodes = [] } = this.current.view.directory ?? {};
+    const epoch = names[index]?.epoch;
+    if (epoch === undefined || planFailover(names, nodes, index) === undefined) return 'no-candidate';
+    const hasMoved = (): boolean => (this.current.view.directory?.names[index]?.epoch ?? epoch) !== epoch;
+    for (let waitedMs = 0; waitedMs < FAILOVER_TIMEOUT_MS; waitedMs += FAILOVER_RETRY_MS) {
+      this.deps.requestFailover({ index, epoch });
+      if (await this.until(hasMoved, FAILOVER_RETRY_MS)) return 'moved';
+    }
+    return 'timed-out';
+  }
+
+  subscribe(subject: Subject, names: readonly Uint8Array[], subscriber: Subscriber): Promise<void> {
+    for (const name of names) this.channels.add(subject, name, subscriber);
+    return Promise.resolve();
+  }
+
+  unsubscribe(subject: Subject, names: readonly Uint8Array[], subscriber: Subscriber): void {
+    for (const name of names) this.channels.remove(subject, name, subscriber);
+  }
+
+  /** Every user needs the events to follow a failover, whichever data channels that user may use. */
+  mayUse(visitor: Visitor): boolean {
+    return visitor.isFree() || visitor.user !== undefined;
+  }
+
+  private announceMaster(index: number, master: Master): void {
+    const before = this.announced[index];
+    this.announced[index] = master;
+    if (before === undefined || before.node.redisAddress === master.node.redisAddress) return;
+    const { directory } = this.current.view;
+    // ioredis reconnects on every +switch-master, whatever its name, so a name that no client uses moves silently.
+    if (index > 0 && !this.requested.has(index) && directory?.usedNames.includes(index) !== true) return;
+    const name = this.nameOf(index);
+    const [from, to] = [before, master].map(({ node }) => hostAndPort(node.redisAddress).join(' '));
+    const isOldUp = directory?.nodes.find(({ nodeId }) => nodeId === before.node.nodeId)?.isUp === true;
+    // Name 0 follows a new leader before the old one has been silent for long enough to count as down.
+    const hasFailed = master.forcedFrom === '' && (index === 0 || !isOldUp);
+    if (hasFailed) this.publish('+sdown', `master ${name} ${from}`);
+    this.publish('+switch-master', `${name} ${from} ${to}`);
+  }
+
+  private announcePeer(before: DirectoryNode | undefined, peer: DirectoryNode): void {
+    const master = this.announced[0];
+    if (master === undefined || (before?.isUp ?? false) === peer.isUp) return;
+    const channel = !peer.isUp ? '+sdown' : before?.runId === peer.runId ? '-sdown' : '+sentinel';
+    const words = ['sentinel', peer.runId, ...hostAndPort(peer.sentinelAddress)];
+    this.publish(channel, [...words, '@', this.nameOf(0), ...hostAndPort(master.node.redisAddress)].join(' '));
+  }
+
+  private publish(channel: string, text: string): void {
+    this.channels.deliver(new Message(false, Buffer.from(channel), Buffer.from(text)));
+  }
+}
+
+/** Splits an address as Sentinel reports it: both parts are strings, and an IPv6 host has no brackets. */
+export function hostAndPort(address: string): readonly [host: string, port: string] {
+  const { host = '', port = 0 } = parseAddress(address) ?? {};
+  return [host, String(port)];
+}
