@@ -16,6 +16,7 @@ import type { Speaker } from '../../src/cluster/speaker.js';
 import type { PeerMessage } from '../../src/raft/messages.js';
 import { life } from '../cluster/some-maps.js';
 import { speaker } from '../cluster/some-members.js';
+import { directoryOf, reportOf } from '../support/directories.js';
 import { waitFor } from '../support/wait-for.js';
 
 /** That the nodes know. */
@@ -226,6 +227,21 @@ describe.each([
       expect(two.control[0]?.from).toMatchObject({ nodeId: 'n1', raftId: 1 });
     },
   );
+
+  test('discovery messages arrive whole', async () => {
+    const { one, two } = await connectedPair();
+    one.clusterVersion = 2;
+    const directory = { ...directoryOf('n1 n2 n2', [3]), usedNames: [2] };
+    const messages: ControlMessage[] = [
+      { type: 'directory', directory },
+      { type: 'node-report', report: { ...reportOf(1), usedNames: [1] }, inherited: directory },
+      { type: 'node-report', report: reportOf(1, false), inherited: undefined },
+      { type: 'failover', request: { index: 1, epoch: 7 } },
+    ];
+    for (const message of messages) one.transport.sendControl(2, message);
+    await waitFor('they have arrived', () => two.control.length === messages.length);
+    expect(two.control.map(({ message }) => message)).toEqual(messages);
+  });
 
   test.each([1, 2])('in cluster version %i a heartbeat that cannot be read ends the connection', async (version) => {
     const { one, two } = await connectedPair();

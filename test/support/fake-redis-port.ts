@@ -3,6 +3,8 @@ import type { RedisNode } from '../../src/redis/redis-client.js';
 import type { SlotOwners } from '../../src/redis/slot-owners.js';
 import { NodeScripts } from '../../src/redis/scripts/node-scripts.js';
 import { RedisServer } from '../../src/redis/redis-server.js';
+import { sentinelCommands } from '../../src/redis/sentinel/sentinel-commands.js';
+import type { Sentinel } from '../../src/redis/sentinel/sentinel.js';
 import { NULL_LOGGER } from '../../src/base/log.js';
 import type { RpcServer } from '../../src/actors/rpc-server.js';
 import type { Access } from '../../src/service/access.js';
@@ -51,15 +53,28 @@ export class FakeRedisPort {
   private readonly clients: RedisSocket[] = [];
   private port = 0;
 
-  private constructor(execute: Execute, access?: Access, owners?: SlotOwners) {
+  private constructor(execute: Execute, access?: Access, owners?: SlotOwners, sentinel?: Sentinel) {
     this.cache = new FakeCache(execute, undefined, access);
-    this.node = describeNode(this.cache.service, this.scripts, owners);
-    this.server = new RedisServer(this.node, NULL_LOGGER);
+    const node = describeNode(this.cache.service, this.scripts, owners);
+    this.node = sentinel === undefined ? node : { ...node, serverMode: 'sentinel', broker: sentinel };
+    this.server = new RedisServer(
+      this.node,
+      NULL_LOGGER,
+      undefined,
+      sentinel && { commands: sentinelCommands(sentinel) },
+    );
   }
 
   /** @param access who may do what; everybody everything if left out. @param owners of slots, at a port for cluster clients */
   static async open(execute: Execute, access?: Access, owners?: SlotOwners): Promise<FakeRedisPort> {
     const port = new FakeRedisPort(execute, access, owners);
+    port.port = await port.server.listen('127.0.0.1:0');
+    return port;
+  }
+
+  static async openSentinel(sentinel: Sentinel): Promise<FakeRedisPort> {
+    const execute = (): Promise<never> => Promise.reject(new Error('a Sentinel port reads no keys'));
+    const port = new FakeRedisPort(execute, undefined, undefined, sentinel);
     port.port = await port.server.listen('127.0.0.1:0');
     return port;
   }

@@ -160,7 +160,11 @@ export class Discovery {
   }
 
   private noteLeaderContact(): void {
-    if (!this.hasLeader) this.contact.first = this.now;
+    if (!this.hasLeader) {
+      this.contact.first = this.now;
+      // The last report was probably lost, so the next one need not wait.
+      this.lastReported = undefined;
+    }
     this.contact.last = this.now;
   }
 

@@ -40,6 +40,7 @@ import { ByteWriter } from '../../../src/base/byte-writer.js';
 import { concatBytes } from '../../../src/base/bytes.js';
 import { crc32c } from '../../../src/base/crc32c.js';
 import { life, node, someHeartbeat } from '../../cluster/some-maps.js';
+import { directoryOf, reportOf } from '../../support/directories.js';
 import { controlFrameIn, ControlFrames } from '../../../src/grpc/control-link.js';
 import { MalformedBytes } from '../../../src/base/byte-reader.js';
 import type { PeerMessage } from '../../../src/raft/messages.js';
@@ -214,6 +215,7 @@ export const FRAME_TARGETS: readonly Target[] = [
         // Their groups are beyond 32 bits.
         const lists = { letGo: [], declarations: [], brokenJoins: [], lastIndexes: [], damaged: [] };
         frames.addControl({ type: 'heartbeat', heartbeat: { ...heartbeat, ...lists } });
+        frames.addControl({ type: 'node-report', report: reportOf(1), inherited: directoryOf('n1 n2 n3') });
         return payloadOf(frames.take());
       }),
     read: (payload) => void controlFrameIn(payload),

@@ -1,0 +1,144 @@
+/** Sentinel discovery and the shedding of clients, with real processes. */
+import { createServer } from 'node:net';
+import { describe, expect, test } from 'vitest';
+import { SHAPES } from '../redis-clients/redis-cluster.js';
+import { type Decoded, decodeReply, lastReply } from '../support/redis-replies.js';
+import { RedisSocket } from '../support/redis-socket.js';
+import { untilRedundant } from './ecc-scene.js';
+import { playScene, scene, SCENE_TIMEOUT_MS, type Scene } from './harness.js';
+
+/** Returns undefined if the node closes the connection instead of replying. */
+async function askSentinel(cluster: Scene, id: string, command: string): Promise<Decoded | undefined> {
+  const socket = await RedisSocket.open(cluster.planOf(id).sentinel);
+  const reply = await lastReply(socket, `SENTINEL ${command}`).catch(() => undefined);
+  socket.close();
+  return reply;
+}
+
+async function masterAt(cluster: Scene, id: string, name: string): Promise<string | undefined> {
+  const reply = await askSentinel(cluster, id, `GET-MASTER-ADDR-BY-NAME ${name}`);
+  const address = Array.isArray(reply) ? reply.join(':') : '';
+  return cluster.founders.find((node) => cluster.planOf(node).redis === address);
+}
+
+/** Waits until these nodes all name the same one among them. */
+function agreedMaster(cluster: Scene, ids: readonly string[]): Promise<string> {
+  return cluster.until(`${ids.join(', ')} agree on a master`, async () => {
+    const named = new Set(await Promise.all(ids.map((id) => masterAt(cluster, id, 'mymaster'))));
+    return named.size === 1 && ids.find((id) => named.has(id));
+  });
+}
+
+async function untilSpread(cluster: Scene): Promise<void> {
+  await cluster.until('the names point to different nodes', async () => {
+    const names = ['mymaster', 'mymaster-1', 'mymaster-2'];
+    const named = await Promise.all(names.map((name) => masterAt(cluster, 'n1', name)));
+    return cluster.founders.every((id) => named.includes(id));
+  });
+}
+
+describe.each(SHAPES)('in %s', { timeout: SCENE_TIMEOUT_MS }, (_, shape) => {
+  test.each(['SIGKILL', 'SIGSTOP', 'SIGTERM'] as const)('the others name a new master after %s', async (signal) => {
+    await playScene(async (cluster) => {
+      await cluster.startAll();
+      if (shape.mode === 'ecc') await untilRedundant(cluster);
+      await untilSpread(cluster);
+      // On a slow machine the master may move by itself, so the subscriptions come first.
+      const subscribers = await Promise.all(
+        cluster.founders.map((id) => RedisSocket.open(cluster.planOf(id).sentinel)),
+      );
+      await Promise.all(subscribers.map((socket) => socket.ask('SUBSCRIBE', '+switch-master')));
+      const master = await agreedMaster(cluster, cluster.founders);
+      const others = cluster.founders.filter((id) => id !== master);
+      const subscriber = subscribers[cluster.founders.indexOf(others[0] ?? '')] ?? expect.fail('a node is left');
+
+      cluster.node(master).signal(signal);
+
+      const successor = await agreedMaster(cluster, others);
+      const announced = cluster.planOf(successor).redis.replace(':', ' ');
+      await cluster.until('the switch is published', async () => {
+        const [, , text = ''] = decodeReply(await subscriber.reply()) as string[];
+        return text.startsWith('mymaster ') && text.endsWith(announced);
+      });
+      for (const socket of subscribers) socket.close();
+      if (shape.mode === 'raft') {
+        await cluster.until('the master is the leader', async () => {
+          return (await agreedMaster(cluster, others)) === (await cluster.leader(...others));
+        });
+      }
+    }, shape);
+  });
+
+  test('SENTINEL FAILOVER moves the master and disconnects its clients', async () => {
+    await playScene(async (cluster) => {
+      await cluster.startAll();
+      await untilSpread(cluster);
+      const master = await agreedMaster(cluster, cluster.founders);
+      const client = await RedisSocket.open(cluster.planOf(master).redis);
+      expect(await client.ask('PING')).toBe('+PONG\r\n');
+      const others = cluster.founders.filter((id) => id !== master);
+
+      expect(await askSentinel(cluster, others[0] ?? '', 'FAILOVER mymaster')).toBe('OK');
+
+      expect(await client.rest()).toBe('');
+      client.close();
+      expect(others).toContain(await agreedMaster(cluster, cluster.founders));
+    }, shape);
+  });
+
+  test('a node without a quorum ends blocked commands and subscriptions, and names no master', async () => {
+    await playScene(async (cluster) => {
+      await cluster.startAll();
+      await untilSpread(cluster);
+      const { redis, sentinel } = cluster.planOf('n1');
+      const open = (): Promise<RedisSocket> => RedisSocket.open(redis);
+      const [worker, subscriber, idle, watcher] = await Promise.all([
+        open(),
+        open(),
+        open(),
+        RedisSocket.open(sentinel),
+      ]);
+      worker.send('BLPOP jobs 0\r\n');
+      await subscriber.ask('SUBSCRIBE', 'news');
+      await watcher.ask('SUBSCRIBE', '+switch-master');
+      await cluster.until('the worker waits', async () => /blocked_clients:1/.test(await idle.ask('INFO', 'clients')));
+
+      for (const id of ['n2', 'n3']) cluster.node(id).signal('SIGSTOP');
+
+      for (const socket of [worker, subscriber, idle]) expect(await socket.rest()).toBe('');
+      await watcher.rest();
+      for (const socket of [worker, subscriber, idle, watcher]) socket.close();
+      await cluster.until(
+        'no master is named',
+        async () => (await askSentinel(cluster, 'n1', 'MASTERS')) === undefined,
+      );
+      await cluster.until('the quorum is reported missing', async () => {
+        const reply = await askSentinel(cluster, 'n1', 'CKQUORUM mymaster');
+        return typeof reply === 'string' && reply.startsWith('-NOQUORUM');
+      });
+
+      for (const id of ['n2', 'n3']) cluster.node(id).signal('SIGCONT');
+      await agreedMaster(cluster, cluster.founders);
+    }, shape);
+  });
+});
+
+scene('a taken Sentinel port stops a node only if a setting names it', async (cluster) => {
+  await cluster.plan(...cluster.founders);
+  const { sentinel } = cluster.planOf('n1');
+  const port = Number(sentinel.split(':')[1]);
+  const other = createServer();
+  await new Promise<void>((resolve) => void other.listen(port, '127.0.0.1', resolve));
+  try {
+    const refused = await cluster.cli(cluster.startCommand('n1'));
+    expect(refused.exitCode).not.toBe(0);
+    expect(refused.stderr).toContain('--sentinel-listen off');
+
+    const command = cluster.startCommand('n1', { 'base-port': String(port - 601) });
+    const node = cluster.spawn('n1', command.toSpliced(command.indexOf('--sentinel-listen'), 2));
+    await node.says('n1 serves Redis clients on');
+    await cluster.until('the warning is logged', () => `${node.stdout}${node.stderr}`.includes(`${sentinel} is taken`));
+  } finally {
+    other.close();
+  }
+});
