@@ -2,32 +2,11 @@
 import { createServer } from 'node:net';
 import { describe, expect, test } from 'vitest';
 import { SHAPES } from '../redis-clients/redis-cluster.js';
-import { type Decoded, decodeReply, lastReply } from '../support/redis-replies.js';
+import { decodeReply } from '../support/redis-replies.js';
 import { RedisSocket } from '../support/redis-socket.js';
+import { agreedMaster, askSentinel, masterAt } from '../support/sentinel-queries.js';
 import { untilRedundant } from './ecc-scene.js';
 import { playScene, scene, SCENE_TIMEOUT_MS, type Scene } from './harness.js';
-
-/** Returns undefined if the node closes the connection instead of replying. */
-async function askSentinel(cluster: Scene, id: string, command: string): Promise<Decoded | undefined> {
-  const socket = await RedisSocket.open(cluster.planOf(id).sentinel);
-  const reply = await lastReply(socket, `SENTINEL ${command}`).catch(() => undefined);
-  socket.close();
-  return reply;
-}
-
-async function masterAt(cluster: Scene, id: string, name: string): Promise<string | undefined> {
-  const reply = await askSentinel(cluster, id, `GET-MASTER-ADDR-BY-NAME ${name}`);
-  const address = Array.isArray(reply) ? reply.join(':') : '';
-  return cluster.founders.find((node) => cluster.planOf(node).redis === address);
-}
-
-/** Waits until these nodes all name the same one among them. */
-function agreedMaster(cluster: Scene, ids: readonly string[]): Promise<string> {
-  return cluster.until(`${ids.join(', ')} agree on a master`, async () => {
-    const named = new Set(await Promise.all(ids.map((id) => masterAt(cluster, id, 'mymaster'))));
-    return named.size === 1 && ids.find((id) => named.has(id));
-  });
-}
 
 async function untilSpread(cluster: Scene): Promise<void> {
   await cluster.until('the names point to different nodes', async () => {

@@ -5,6 +5,7 @@ import { Contention } from '../process/load/contention.js';
 import { Load } from '../process/load/load.js';
 import type { ClusterShape } from '../support/process-cluster.js';
 import { RedisSocket } from '../support/redis-socket.js';
+import { agreedMaster, masterAt } from '../support/sentinel-queries.js';
 import { withRelease, type Program, type ReleaseScene } from './release-scene.js';
 import { RELEASES, type Release } from './releases.js';
 
@@ -86,6 +87,7 @@ async function upgrade(scene: ReleaseScene, old: Release): Promise<void> {
 
   for (const id of founders.slice(0, -1)) await replace(id, 'this build');
   await useNewCommands(scene, founders[0] ?? '', old.release === '0.1.0');
+  await scene.until('a master is named in the mixed cluster', () => masterAt(scene, 'n1', 'mymaster'));
   if (!old.knowsNewestVersion) expect(await versionOf(scene, 'n1')).toMatchObject({ heldBackBy: [last] });
   await replace(beforeLast, 'old release');
   await replace(beforeLast, 'this build');
@@ -95,6 +97,7 @@ async function upgrade(scene: ReleaseScene, old: Release): Promise<void> {
     const { clusterVersion, heldBackBy } = await versionOf(scene, 'n1');
     return clusterVersion === NEWEST_CLUSTER_VERSION && heldBackBy.length === 0;
   });
+  await agreedMaster(scene, founders);
   if (!old.knowsNewestVersion) await expectRefusal(scene, 'n2', old);
   await useNewCommands(scene, 'n1', false);
   await load.untilWritten(300);
