@@ -1,18 +1,17 @@
 /** A whole cluster of the default layout on this machine: one child process a node, stopped together. */
 import { readFileSync } from 'node:fs';
-import { join, resolve } from 'node:path';
+import { join } from 'node:path';
 import { fetchClusterReport } from '../grpc/cluster-client.js';
 import type { ClusterReport } from '../reports/cluster-report.js';
-import { parseAddress } from '../base/address.js';
-import { quoted } from '../base/shell-words.js';
 import { READS_VALUES } from '../reports/status/sentences.js';
 import { typedBy } from '../reports/status/typed-commands.js';
 import { dialerOfEnvironment } from './credentials.js';
 import { DcacheError } from '../base/errors.js';
 import type { Mode } from '../base/ids.js';
 import type { Code } from '../cluster/code-layout.js';
-import { BASE_PORT, place } from '../cluster/default-layout.js';
+import { place } from '../cluster/default-layout.js';
 import { resolveConfig } from '../node/config.js';
+import { basePortFlag, findSentinel, nextSteps, type StartedCluster } from './next-steps.js';
 import { roomForLines } from './output.js';
 import { programName } from './program.js';
 import { startCommand } from './start-command.js';
@@ -57,7 +56,7 @@ export async function runLocalCluster(options: LocalClusterOptions): Promise<str
     }
     report = await untilServing(running, shape.basePort);
     say(statusTable(report, roomForLines()));
-    say(nextSteps(report, running, shape));
+    say(nextSteps(describeStarted(report, running, shape), programName(), process.env));
   } catch (error) {
     if (!shutdown.isRequested) {
       shutdown.stopNodes();
@@ -188,70 +187,11 @@ async function askFirst(basePort: number): Promise<ClusterReport | undefined> {
   }
 }
 
-function afterwards(nodes: ClusterReport['nodes']): string {
-  return nodes.some(({ ecc }) => ecc?.persistence?.persist === 'off')
-    ? 'Ctrl-C stops all nodes, and their memory is gone with them: started again, the cluster begins empty.'
-    : 'Ctrl-C stops all nodes; what was acknowledged is there when they are started again.';
-}
-
-function nextSteps({ nodes }: ClusterReport, running: readonly SupervisedNode[], shape: Shape): string {
-  const { mode, code } = shape;
-  const [port] = nodes.flatMap(({ redisAddress }) => parseAddress(redisAddress)?.port ?? []);
-  const program = programName();
-  const ask = port === undefined ? `${program} kv` : `redis-cli ${tlsWords()}-p ${port}`;
-  const mayFail = code?.m ?? Math.floor((running.length - 1) / 2);
-  const victims = running.slice(running.length - mayFail).map(({ pid }) => pid);
-  const ofMode = mode === 'ecc' ? [`    ${program} cluster map`] : [];
-  const fallback =
-    port === undefined ? [] : [`Without redis-cli: \`${program} kv set fruit cherry\`, \`${program} kv get fruit\`.`];
-  const metrics = nodes.find(({ httpAddress }) => httpAddress !== '');
-  const kill = `    kill -9 ${victims.join(' ')}`;
-  const lines = [
-    '',
-    `The cluster runs. Logs: ${running.map(({ logFile }) => logFile).join(', ')}`,
-    'In a second terminal:',
-    '',
-    `    ${ask} set fruit cherry`,
-    `    ${ask} get fruit`,
-    ...(mayFail === 0
-      ? []
-      : [`${kill.padEnd(33)} # ${mayFail === 1 ? 'a node dies' : `${mayFail} nodes die`}`, `    ${ask} get fruit`]),
-    '',
-    `    ${program} cluster status`,
-    ...ofMode,
-    '    # a minute: two of five nodes of a cluster of its own die, and nothing is lost',
-    `    ${program} demo`,
-    '',
-    ...fallback,
-    ...(metrics === undefined
-      ? []
-      : [
-          `See what it does: ${tlsWords() === '' ? 'http' : 'https'}://${metrics.httpAddress}/, or \`${program} top\`.`,
-        ]),
-    afterwards(nodes),
-  ];
-  return typedBy({ program, flags: `${basePortFlag(shape.basePort)}${tlsFlag()}` }, lines.join('\n'));
-}
-
-function basePortFlag(basePort: number): string {
-  return basePort === BASE_PORT ? '' : ` --base-port ${basePort}`;
-}
-
-/** For redis-cli, where the nodes speak TLS. */
-function tlsWords(): string {
-  const ca = authority();
-  return ca === undefined ? '' : `--tls ${ca === '' ? '' : `--cacert ${ca} `}`;
-}
-
-/** For our own commands. */
-function tlsFlag(): string {
-  const ca = authority();
-  return ca === undefined ? '' : ca === '' ? ' --tls' : ` --tls-ca ${ca}`;
-}
-
-/** By its path from any folder; empty where every machine knows it, undefined without TLS. */
-function authority(): string | undefined {
-  const { DCACHE_TLS_CERT: cert, DCACHE_TLS_CA: ca } = process.env;
-  if (cert === undefined) return undefined;
-  return ca === undefined ? '' : quoted(resolve(ca));
+function describeStarted(report: ClusterReport, running: readonly SupervisedNode[], shape: Shape): StartedCluster {
+  const nodes = running.flatMap((child) => {
+    const node = report.nodes.find(({ nodeId }) => nodeId === child.nodeId);
+    return node === undefined ? [] : [{ ...node, logFile: child.logFile, sentinel: findSentinel(child.readLog()) }];
+  });
+  const { mode, basePort, code } = shape;
+  return { mode, basePort, mayFail: code?.m ?? Math.floor((nodes.length - 1) / 2), nodes };
 }

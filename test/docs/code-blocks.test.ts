@@ -5,8 +5,12 @@ import { tmpdir } from 'node:os';
 import { delimiter, join } from 'node:path';
 import ts from 'typescript';
 import { beforeAll, describe, expect, test } from 'vitest';
+import { place } from '../../src/cluster/default-layout.js';
+import { fetchClusterReport } from '../../src/grpc/cluster-client.js';
+import { clientDialer } from '../../src/security/client-dialer.js';
 import { takeDefaultPorts } from '../process/default-places.js';
 import { Child } from '../support/child.js';
+import { PATIENCE_MS, until } from '../support/until.js';
 
 const ROOT = join(import.meta.dirname, '../..');
 const PAGES = ['README.md', 'docs/clients.md'];
@@ -47,33 +51,57 @@ function commandsIn(text: string): Typed[] {
 let folder: string;
 let cluster: Child;
 
-beforeAll(async () => {
-  const letGo = await takeDefaultPorts();
+beforeAll(takeDefaultPorts);
+
+/** Runs the first block of the README in an empty folder. The other commands are for a second terminal. */
+async function startQuickstart(): Promise<() => Promise<void>> {
   folder = mkdtempSync(join(tmpdir(), 'dcache-typed-'));
   mkdirSync(join(folder, 'node_modules/@types'), { recursive: true });
   symlinkSync(ROOT, join(folder, 'node_modules/dcache'));
   for (const name of ['ioredis', '@types/node']) {
     symlinkSync(join(ROOT, 'node_modules', name), join(folder, 'node_modules', name));
   }
-  // The first block of the README: the other commands are for a second terminal.
   cluster = new Child('npm run quickstart', [join(ROOT, 'bin/quickstart.mjs')], { cwd: folder });
-  await cluster.says('kill -9');
+  await cluster.says('Ctrl-C stops all nodes');
   return async () => {
     cluster.signal('SIGTERM');
     await cluster.ended;
     rmSync(folder, { recursive: true, force: true, maxRetries: 5 });
-    letGo();
   };
-});
+}
 
-async function outputOf(command: string): Promise<string> {
-  const [, pids = ''] = /kill -9 ([\d ]+\d)/.exec(cluster.output) ?? [];
-  const typed = command.replace(/(?<=kill -9 )[\d ]+\d/, pids);
+const PIDS = /(?<=kill -9 )[\d ]+\d/;
+const ASSIGNMENT = /^\w+=/;
+
+/** @param assignments earlier lines that set shell variables */
+async function runCommand(command: string, assignments: readonly string[]): Promise<Child> {
+  const typed = command.replace(PIDS, PIDS.exec(cluster.output)?.[0] ?? '').replace(/; sleep \d+$/, '');
   // With FAKETTY redis-cli shows what a terminal would get.
-  const env = { PATH: [join(ROOT, 'node_modules/.bin'), process.env.PATH].join(delimiter), FAKETTY: '1' };
-  const child = new Child(command, ['-c', typed], { cwd: folder, program: '/bin/sh', env });
-  expect(await child.ended, child.tail).toMatchObject({ exitCode: 0 });
-  return child.output.trimEnd();
+  const script = [...assignments, 'export FAKETTY=1', typed].join('\n');
+  const env = { PATH: [join(ROOT, 'node_modules/.bin'), process.env.PATH].join(delimiter) };
+  const child = new Child(command, ['-c', script], { cwd: folder, program: '/bin/sh', env });
+  await child.ended;
+  return child;
+}
+
+/** Types the commands of one block. Where a reader sleeps after a kill, the test repeats the following commands until they succeed. */
+async function typeCommands(commands: readonly Typed[]): Promise<void> {
+  const assignments: string[] = [];
+  let isFailingOver = false;
+  for (const { command, output } of commands) {
+    if (ASSIGNMENT.test(command)) {
+      assignments.push(command);
+      continue;
+    }
+    let child: Child | undefined;
+    const succeeds = async (): Promise<boolean> => {
+      child = await runCommand(command, assignments);
+      return (await child.ended).exitCode === 0 && (output === undefined || child.output.trimEnd() === output);
+    };
+    if (isFailingOver) await until(`${command} succeeds`, succeeds, { onFailure: () => child?.tail ?? '' });
+    else expect(await succeeds(), child?.tail).toBe(true);
+    isFailingOver ||= /; sleep \d+$/.test(command);
+  }
 }
 
 async function runProgram(name: string): Promise<void> {
@@ -96,6 +124,9 @@ function mistakesIn(path: string): string[] {
 }
 
 describe.each(PAGES)('%s', (page) => {
+  // Each page gets its own cluster, because the README kills nodes.
+  beforeAll(startQuickstart);
+
   test.for(blocksOf(page).map((block, i) => ({ ...block, i, first: block.text.split('\n', 1)[0] })))(
     '$first ...',
     async ({ language, text, i }, { skip }) => {
@@ -106,13 +137,51 @@ describe.each(PAGES)('%s', (page) => {
         if (language === 'ts') expect(mistakesIn(path)).toEqual([]);
         return runProgram(`${name}.mjs`);
       }
-      for (const { command, output } of commandsIn(text)) {
-        if (command === 'npm run quickstart') continue;
+      const commands = commandsIn(text).filter(({ command }) => command !== 'npm run quickstart');
+      for (const { command } of commands.filter((typed) => !ASSIGNMENT.test(typed.command))) {
         const [program = ''] = command.split(' ');
         if (spawnSync('sh', ['-c', `command -v ${program}`]).status !== 0) skip(`there is no ${program} here`);
-        const shown = await outputOf(command);
-        if (output !== undefined) expect(shown).toBe(output);
       }
+      await typeCommands(commands);
     },
   );
+});
+
+describe('the quickstart', () => {
+  beforeAll(startQuickstart);
+  const blocks = blocksOf('README.md');
+
+  test('prints the commands that the README shows', () => {
+    const transcript = blocks.find(({ text }) => text.includes('kill -9'))?.text ?? '';
+    const [, printed = ''] = /In a second terminal:\n\n([^]*?)\n\n/.exec(cluster.stdout) ?? [];
+    expect(printed.match(/(?<=^ {4})[^#].*/gm)?.map((command) => command.replace(PIDS, 'PIDS'))).toEqual(
+      commandsIn(transcript).map(({ command }) => command.replace(PIDS, 'PIDS')),
+    );
+  });
+
+  test("the README's first client keeps working when its master is killed", async () => {
+    const example = blocks.find(({ language }) => language === 'js')?.text ?? '';
+    // The example keeps ioredis' default of 20 retries for a command, which a slow machine may use up.
+    const rest = `
+      const { once } = await import('node:events');
+      const signalled = once(process, 'SIGUSR2');
+      console.log('connected to', cache.stream.remotePort, 'and waiting');
+      await signalled;
+      while ((await cache.set('after', 'failover').catch(() => undefined)) !== 'OK');
+      console.log('read', await cache.get('session:42'));
+      process.exit();`;
+    const client = new Child('the example', ['--input-type=module', '--eval', example + rest], { cwd: folder });
+    try {
+      await client.says('and waiting');
+      const [, port] = /connected to (\d+)/.exec(client.stdout) ?? [];
+      const { nodes } = await fetchClusterReport(place(1).clientListen, PATIENCE_MS, clientDialer({}));
+      const master = nodes.find(({ redisAddress }) => redisAddress === `127.0.0.1:${port}`);
+      process.kill(master?.pid ?? expect.fail(`no node has port ${port}`), 'SIGKILL');
+      await cluster.says(`${master?.nodeId} was ended by SIGKILL`);
+      client.signal('SIGUSR2');
+      await client.says('read {"user":7}');
+    } finally {
+      await client.kill();
+    }
+  });
 });

@@ -197,6 +197,8 @@ describe.sequential('the default layout', () => {
       const second = scene.spawn('second', ['cluster', 'start', '--mode', 'ecc', '--nodes', '3', ...own]);
       await Promise.all([first, second].map((cluster) => cluster.says('The cluster runs.')));
       expect(second.stdout).toContain(`${DCACHE} cluster status --base-port 8100\n`);
+      expect(second.stdout).toContain('redis-cli -p 8702 sentinel get-master-addr-by-name mymaster');
+      expect(first.stdout).not.toContain('kill -9');
       const told = async <Told>(...args: string[]): Promise<Told> =>
         JSON.parse((await scene.cli([...args, ...own, '--json'])).stdout) as Told;
 

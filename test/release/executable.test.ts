@@ -67,7 +67,8 @@ test.skipIf(process.platform !== 'linux')(
   async () => {
     const cluster = call('cluster', 'start', '--nodes', String(NODES));
     await cluster.says('The cluster runs.');
-    const { redisListen } = place(1);
+    // The suggested command kills n1.
+    const { redisListen } = place(2);
     const redis = new Redis(Number(redisListen.split(':')[1]));
     expect(await redis.set('fruit', 'cherry')).toBe('OK');
     const [, pid = ''] = /kill -9 (\d+)/.exec(cluster.stdout) ?? [];
