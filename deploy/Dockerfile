@@ -34,7 +34,8 @@ ENV DCACHE_LISTEN=0.0.0.0:7101 \
     DCACHE_HTTP_LISTEN=0.0.0.0:7401 \
     DCACHE_DATA_DIR=/data \
     DCACHE_LOG_FORMAT=json
-EXPOSE 7101 7201 7301 7401 7501
+# The Redis port (7501) and the Sentinel port (7701) stay on loopback unless DCACHE_REDIS_LISTEN and DCACHE_SENTINEL_LISTEN open them.
+EXPOSE 7101 7201 7301 7401 7501 7701
 VOLUME /data
 # A node that refills or waits for others answers 503 here, and is not to be killed for it: nothing restarts on "unhealthy" by itself.
 HEALTHCHECK --interval=5s --timeout=3s --start-period=30s --retries=3 \

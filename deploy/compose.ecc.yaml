@@ -19,6 +19,7 @@ x-environment: &environment
   DCACHE_MODE: ecc
   DCACHE_PEERS: n1=n1:7201,n2=n2:7201,n3=n3:7201,n4=n4:7201,n5=n5:7201
   DCACHE_REDIS_LISTEN: '0.0.0.0:7501'
+  DCACHE_SENTINEL_LISTEN: '0.0.0.0:7701'
   DCACHE_SUPERVISED: 'true'
   # Without certificates and users: the network of these containers is their own.
   DCACHE_INSECURE: 'true'
@@ -26,6 +27,8 @@ x-environment: &environment
   DCACHE_K: '3'
   DCACHE_M: '2'
 
+# The Sentinel ports return the published addresses, which suit clients on the host. For Sentinel clients in the network of these
+# containers, delete the two DCACHE_SENTINEL_*ADVERTISE lines of each node: the nodes then return n1:7501, n2:7501 and so on.
 services:
   n1:
     <<: *node
@@ -33,40 +36,50 @@ services:
       <<: *environment
       DCACHE_ID: n1
       DCACHE_ADVERTISE_HOST: n1
+      DCACHE_SENTINEL_ADVERTISE: '127.0.0.1:7701'
+      DCACHE_SENTINEL_MASTER_ADVERTISE: '127.0.0.1:7501'
     volumes: ['n1-data:/data']
-    ports: ['127.0.0.1:7101:7101', '127.0.0.1:7401:7401', '127.0.0.1:7501:7501']
+    ports: ['127.0.0.1:7101:7101', '127.0.0.1:7401:7401', '127.0.0.1:7501:7501', '127.0.0.1:7701:7701']
   n2:
     <<: *node
     environment:
       <<: *environment
       DCACHE_ID: n2
       DCACHE_ADVERTISE_HOST: n2
+      DCACHE_SENTINEL_ADVERTISE: '127.0.0.1:7702'
+      DCACHE_SENTINEL_MASTER_ADVERTISE: '127.0.0.1:7502'
     volumes: ['n2-data:/data']
-    ports: ['127.0.0.1:7102:7101', '127.0.0.1:7402:7401', '127.0.0.1:7502:7501']
+    ports: ['127.0.0.1:7102:7101', '127.0.0.1:7402:7401', '127.0.0.1:7502:7501', '127.0.0.1:7702:7701']
   n3:
     <<: *node
     environment:
       <<: *environment
       DCACHE_ID: n3
       DCACHE_ADVERTISE_HOST: n3
+      DCACHE_SENTINEL_ADVERTISE: '127.0.0.1:7703'
+      DCACHE_SENTINEL_MASTER_ADVERTISE: '127.0.0.1:7503'
     volumes: ['n3-data:/data']
-    ports: ['127.0.0.1:7103:7101', '127.0.0.1:7403:7401', '127.0.0.1:7503:7501']
+    ports: ['127.0.0.1:7103:7101', '127.0.0.1:7403:7401', '127.0.0.1:7503:7501', '127.0.0.1:7703:7701']
   n4:
     <<: *node
     environment:
       <<: *environment
       DCACHE_ID: n4
       DCACHE_ADVERTISE_HOST: n4
+      DCACHE_SENTINEL_ADVERTISE: '127.0.0.1:7704'
+      DCACHE_SENTINEL_MASTER_ADVERTISE: '127.0.0.1:7504'
     volumes: ['n4-data:/data']
-    ports: ['127.0.0.1:7104:7101', '127.0.0.1:7404:7401', '127.0.0.1:7504:7501']
+    ports: ['127.0.0.1:7104:7101', '127.0.0.1:7404:7401', '127.0.0.1:7504:7501', '127.0.0.1:7704:7701']
   n5:
     <<: *node
     environment:
       <<: *environment
       DCACHE_ID: n5
       DCACHE_ADVERTISE_HOST: n5
+      DCACHE_SENTINEL_ADVERTISE: '127.0.0.1:7705'
+      DCACHE_SENTINEL_MASTER_ADVERTISE: '127.0.0.1:7505'
     volumes: ['n5-data:/data']
-    ports: ['127.0.0.1:7105:7101', '127.0.0.1:7405:7401', '127.0.0.1:7505:7501']
+    ports: ['127.0.0.1:7105:7101', '127.0.0.1:7405:7401', '127.0.0.1:7505:7501', '127.0.0.1:7705:7701']
 
 volumes:
   n1-data:

@@ -17,10 +17,13 @@ x-environment: &environment
   DCACHE_MODE: raft
   DCACHE_PEERS: n1=n1:7201,n2=n2:7201,n3=n3:7201
   DCACHE_REDIS_LISTEN: '0.0.0.0:7501'
+  DCACHE_SENTINEL_LISTEN: '0.0.0.0:7701'
   DCACHE_SUPERVISED: 'true'
   # Without certificates and users: the network of these containers is their own.
   DCACHE_INSECURE: 'true'
 
+# The Sentinel ports return the published addresses, which suit clients on the host. For Sentinel clients in the network of these
+# containers, delete the two DCACHE_SENTINEL_*ADVERTISE lines of each node: the nodes then return n1:7501, n2:7501 and so on.
 services:
   n1:
     <<: *node
@@ -28,24 +31,30 @@ services:
       <<: *environment
       DCACHE_ID: n1
       DCACHE_ADVERTISE_HOST: n1
+      DCACHE_SENTINEL_ADVERTISE: '127.0.0.1:7701'
+      DCACHE_SENTINEL_MASTER_ADVERTISE: '127.0.0.1:7501'
     volumes: ['n1-data:/data']
-    ports: ['127.0.0.1:7101:7101', '127.0.0.1:7401:7401', '127.0.0.1:7501:7501']
+    ports: ['127.0.0.1:7101:7101', '127.0.0.1:7401:7401', '127.0.0.1:7501:7501', '127.0.0.1:7701:7701']
   n2:
     <<: *node
     environment:
       <<: *environment
       DCACHE_ID: n2
       DCACHE_ADVERTISE_HOST: n2
+      DCACHE_SENTINEL_ADVERTISE: '127.0.0.1:7702'
+      DCACHE_SENTINEL_MASTER_ADVERTISE: '127.0.0.1:7502'
     volumes: ['n2-data:/data']
-    ports: ['127.0.0.1:7102:7101', '127.0.0.1:7402:7401', '127.0.0.1:7502:7501']
+    ports: ['127.0.0.1:7102:7101', '127.0.0.1:7402:7401', '127.0.0.1:7502:7501', '127.0.0.1:7702:7701']
   n3:
     <<: *node
     environment:
       <<: *environment
       DCACHE_ID: n3
       DCACHE_ADVERTISE_HOST: n3
+      DCACHE_SENTINEL_ADVERTISE: '127.0.0.1:7703'
+      DCACHE_SENTINEL_MASTER_ADVERTISE: '127.0.0.1:7503'
     volumes: ['n3-data:/data']
-    ports: ['127.0.0.1:7103:7101', '127.0.0.1:7403:7401', '127.0.0.1:7503:7501']
+    ports: ['127.0.0.1:7103:7101', '127.0.0.1:7403:7401', '127.0.0.1:7503:7501', '127.0.0.1:7703:7701']
 
 volumes:
   n1-data:

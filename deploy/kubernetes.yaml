@@ -3,7 +3,8 @@
 #     kubectl create secret generic dcache --from-literal=cluster-secret="$(openssl rand -hex 32)"
 #     kubectl apply -f deploy/kubernetes.yaml
 #
-# Clients within the cluster: redis://dcache:7501, and dcache:7101 for the library. The image is that of deploy/Dockerfile.
+# Clients within the cluster: redis://dcache:7501, dcache:7701 for Sentinel clients (master name mymaster), and dcache:7101 for the
+# library. The image is that of deploy/Dockerfile.
 apiVersion: v1
 kind: Service
 metadata:
@@ -14,6 +15,7 @@ spec:
   ports:
     - { name: client, port: 7101 }
     - { name: redis, port: 7501 }
+    - { name: sentinel, port: 7701 }
 ---
 # The names of the nodes. They have to find each other before any of them is ready.
 apiVersion: v1
@@ -31,6 +33,7 @@ spec:
     - { name: data, port: 7301 }
     - { name: http, port: 7401 }
     - { name: redis, port: 7501 }
+    - { name: sentinel, port: 7701 }
 ---
 # Whoever drains machines may take away as many nodes at once as may fail.
 apiVersion: policy/v1
@@ -97,6 +100,14 @@ spec:
             - { name: DCACHE_MAX_MEMORY, value: 1gb }
             - { name: DCACHE_DATA_LISTEN, value: '0.0.0.0:7301' }
             - { name: DCACHE_REDIS_LISTEN, value: '0.0.0.0:7501' }
+            - { name: DCACHE_SENTINEL_LISTEN, value: '0.0.0.0:7701' }
+            # Sentinel clients get names that also resolve in other namespaces.
+            - name: POD_NAMESPACE
+              valueFrom: { fieldRef: { fieldPath: metadata.namespace } }
+            - name: DCACHE_SENTINEL_ADVERTISE
+              value: $(DCACHE_ID).dcache-nodes.$(POD_NAMESPACE).svc
+            - name: DCACHE_SENTINEL_MASTER_ADVERTISE
+              value: $(DCACHE_ID).dcache-nodes.$(POD_NAMESPACE).svc
             - { name: DCACHE_CLUSTER_SECRET_FILE, value: /secrets/cluster-secret }
             # Clients of other pods are served in plain text, whoever they are. With users or certificates, take this away.
             - { name: DCACHE_INSECURE, value: 'true' }
@@ -106,6 +117,7 @@ spec:
             - { name: data, containerPort: 7301 }
             - { name: http, containerPort: 7401 }
             - { name: redis, containerPort: 7501 }
+            - { name: sentinel, containerPort: 7701 }
           # Until every machine knows that nobody is to be sent here any more.
           lifecycle: { preStop: { exec: { command: [sleep, '5'] } } }
           # Whether the process answers, whatever its peers do.

@@ -5,7 +5,7 @@ import { afterEach, describe, expect, it, vi } from 'vitest';
 import { parse, parseAllDocuments } from 'yaml';
 import { ROUTES } from '../../src/http/http-server.js';
 import { nodeFlags, nodeOptions } from '../../src/cli/node-flags.js';
-import { resolveConfig } from '../../src/node/config.js';
+import { type NodeConfig, resolveConfig } from '../../src/node/config.js';
 
 interface Service {
   readonly image: string;
@@ -30,6 +30,7 @@ interface Manifest {
   readonly kind: string;
   readonly spec: {
     readonly replicas?: number;
+    readonly ports?: readonly { readonly name: string; readonly port: number }[];
     readonly template?: {
       readonly spec: {
         readonly containers: readonly {
@@ -58,6 +59,17 @@ const imageEnvironment = Object.fromEntries(
   ),
 );
 
+/** Returns the configuration of a node that is started with these variables. */
+async function configOf(environment: Readonly<Record<string, string>>): Promise<NodeConfig> {
+  for (const [variable, value] of Object.entries(environment)) vi.stubEnv(variable, value);
+  try {
+    const { flags } = await Parser.parse([], { flags: nodeFlags });
+    return resolveConfig(await nodeOptions(flags), 1);
+  } finally {
+    vi.unstubAllEnvs();
+  }
+}
+
 describe.each([
   { mode: 'ecc', nodes: 5 },
   { mode: 'raft', nodes: 3 },
@@ -82,11 +94,30 @@ describe.each([
         advertiseHost: name,
         clientListen: '0.0.0.0:7101',
         controlListen: '0.0.0.0:7201',
-        redisListen: '0.0.0.0:7501',
+        redis: { listen: '0.0.0.0:7501' },
         dataFolder: '/data',
       });
       expect(environment.DCACHE_PEERS).toBe(names.map((each) => `${each}=${each}:7201`).join(','));
       vi.unstubAllEnvs();
+    }
+  });
+
+  it('gives Sentinel clients on the host the published ports', async () => {
+    for (const { environment, ports } of Object.values(services)) {
+      const { redis, redisSentinel } = await configOf({ ...imageEnvironment, ...environment });
+      expect(redisSentinel?.listen).toBe('0.0.0.0:7701');
+      expect(ports).toContain(`${redis?.address}:7501`);
+      expect(ports).toContain(`${redisSentinel?.address}:7701`);
+    }
+  });
+
+  it('gives Sentinel clients the host names once the two advertise settings are deleted', async () => {
+    for (const [name, { environment }] of Object.entries(services)) {
+      const kept = Object.entries(environment).filter(([variable]) => !/^DCACHE_SENTINEL_.*ADVERTISE$/.test(variable));
+      expect(await configOf({ ...imageEnvironment, ...Object.fromEntries(kept) })).toMatchObject({
+        redis: { address: `${name}:7501`, isShared: true },
+        redisSentinel: { address: `${name}:7701`, isShared: true },
+      });
     }
   });
 
@@ -99,7 +130,7 @@ describe.each([
       });
       expect(service.environment.DCACHE_SUPERVISED).toBe('true');
       expect(service.build).toEqual({ context: '..', dockerfile: 'deploy/Dockerfile' });
-      for (const port of service.ports) expect(port).toMatch(/^127\.0\.0\.1:\d+:(7101|7401|7501)$/);
+      for (const port of service.ports) expect(port).toMatch(/^127\.0\.0\.1:\d+:(7101|7401|7501|7701)$/);
     }
     const published = Object.values(services).flatMap(({ ports }) => ports.map((port) => port.split(':')[1]));
     expect(new Set(published).size).toBe(published.length);
@@ -111,7 +142,6 @@ describe('the manifests for Kubernetes', () => {
   const pods = documents.find(({ kind }) => kind === 'StatefulSet')?.spec;
   const container = pods?.template?.spec.containers[0];
   const names = Array.from({ length: pods?.replicas ?? 0 }, (_, i) => `dcache-${i}`);
-  afterEach(() => void vi.unstubAllEnvs());
 
   it('start nodes that know each other by the names of their pods', async () => {
     for (const name of names) {
@@ -121,13 +151,22 @@ describe('the manifests for Kubernetes', () => {
         told[variable] = (value ?? field).replace(/\$\((\w+)\)/g, (_, other: string) => told[other] ?? '');
       }
       delete told['DCACHE_CLUSTER_SECRET_FILE']; // is not here
-      for (const [variable, value] of Object.entries(told)) vi.stubEnv(variable, value);
-      const { flags } = await Parser.parse([], { flags: nodeFlags });
-      const config = resolveConfig(await nodeOptions(flags), 1);
+      const config = await configOf(told);
       expect(config).toMatchObject({ nodeId: name, advertiseHost: `${name}.dcache-nodes`, ecc: { k: 3, m: 2 } });
       expect(config.founders.map(({ nodeId }) => nodeId)).toEqual(names);
-      vi.unstubAllEnvs();
+      // Every other field of the pod, including its namespace, is "a" here.
+      expect(config).toMatchObject({
+        redis: { address: `${name}.dcache-nodes.a.svc:7501` },
+        redisSentinel: { listen: '0.0.0.0:7701', address: `${name}.dcache-nodes.a.svc:7701` },
+      });
     }
+  });
+
+  it('expose the Sentinel port in the pods and in both services', () => {
+    expect(container?.ports).toContainEqual({ name: 'sentinel', containerPort: 7701 });
+    const services = documents.filter(({ kind }) => kind === 'Service');
+    expect(services).toHaveLength(2);
+    for (const { spec } of services) expect(spec.ports).toContainEqual({ name: 'sentinel', port: 7701 });
   });
 
   it('ask for what nodes answer, and let as many be missing as may fail', () => {
@@ -168,7 +207,24 @@ describe('whoever starts and stops nodes', () => {
   });
 });
 
+describe('the example settings for systemd', () => {
+  it('give Sentinel clients addresses that other machines reach', async () => {
+    const lines = read('deploy/README.md').matchAll(/^ {4}(DCACHE_\w+)=(\S+)$/gm);
+    const environment = Object.fromEntries([...lines].map(([, name = '', value = '']) => [name, value] as const));
+    expect(await configOf(environment)).toMatchObject({
+      redis: { address: '10.0.0.1:7501', isShared: true },
+      redisSentinel: { address: '10.0.0.1:7701', isShared: true },
+    });
+  });
+});
+
 describe('the image', () => {
+  it('declares the Sentinel port, but leaves it on loopback like the Redis port', async () => {
+    expect(dockerfile).toMatch(/^EXPOSE .*\b7701\b/m);
+    const { redisSentinel } = await configOf({ ...imageEnvironment, DCACHE_ID: 'n1', DCACHE_ADVERTISE_HOST: 'n1' });
+    expect(redisSentinel).toMatchObject({ listen: '127.0.0.1:7701', isRequested: false });
+  });
+
   it('is made of what a fresh clone has', () => {
     const names = (path: string): string[] => read(path).match(/^[^#\s].*$/gm) ?? [];
     const left = names('.dockerignore').map((name) => name.replace('**/', ''));

@@ -9,7 +9,7 @@ set -euo pipefail
 
 skip() { echo "skipped: $*"; exit 77; }
 [ "$(id -u)" = 0 ] || skip 'it takes root'
-for tool in buildah podman podman-compose runc debootstrap npm curl unshare; do
+for tool in buildah podman podman-compose runc debootstrap node npm curl unshare; do
   command -v "$tool" > /dev/null || skip "there is no $tool (apt-get install buildah podman podman-compose runc debootstrap)"
 done
 
@@ -63,20 +63,31 @@ unshare --net --mount --propagation private bash -euo pipefail -c '
   start() { compose="podman-compose -f $clone/deploy/compose.$1.yaml"; trap "$compose down -v > /dev/null 2>&1" EXIT; $compose up --detach --no-recreate > up.log 2>&1; }
   # One word for a container of the compose file: `exec` of podman-compose says more than the answer.
   run() { podman exec "deploy_$1_1" dcache "${@:2}"; }
+  # Arguments: the address of each Sentinel. The client prints the value of "fruit", which it reads from the master.
+  client="const sentinels = process.argv.slice(1).map((text) => ({ host: text.split(/:/)[0], port: text.split(/:/)[1] }));
+    const cache = new (require(process.env.IOREDIS))({ sentinels, name: \"mymaster\", maxRetriesPerRequest: null });
+    cache.on(\"error\", () => {}).get(\"fruit\").then((value) => { console.log(value); process.exit(); });"
+  from_host() { timeout 60 env IOREDIS="$clone/node_modules/ioredis" node -e "$client" "$@"; }
+  from_network() {
+    podman run --rm --timeout 60 --network deploy_default --volume "$modules:/client/node_modules:ro" --env IOREDIS=/client/node_modules/ioredis \
+      --entrypoint node dcache -e "$client" "$@"
+  }
+  modules=$(realpath "$clone/node_modules")
 
   start ecc
   for n in 1 2 3 4 5; do ready $n; done
   run n1 kv set fruit cherry
-  podman kill deploy_n4_1 deploy_n5_1
+  podman kill deploy_n1_1 deploy_n5_1
   [ "$(run n2 kv get fruit)" = cherry ] || fail "two nodes have died, and the value is gone"
-  podman start deploy_n4_1 deploy_n5_1
-  ready 4; ready 5
+  [ "$(from_host 127.0.0.1:770{1,2,3})" = cherry ] || fail "a Sentinel client on the host does not reach the master"
+  podman start deploy_n1_1 deploy_n5_1
+  ready 1; ready 5
   podman run --rm --network deploy_default dcache cluster restart --endpoints n1:7101,n2:7101,n3:7101
   [ "$(run n3 kv get fruit)" = cherry ] || fail "nodes were restarted one by one, and the value is gone"
   $compose up --detach --no-recreate > up.log 2>&1
   [ "$(run n3 kv get fruit)" = cherry ] || fail "the command for starting was given again, and the value is gone"
   mkdir -p deploy
-  sed "s/^  DCACHE_MODE: ecc/&\n  DCACHE_MAX_MEMORY: 512mb/" "$clone/deploy/compose.ecc.yaml" > deploy/changed.yaml
+  sed "s/^  DCACHE_MODE: ecc/&\n  DCACHE_MAX_MEMORY: 512mb/; /DCACHE_SENTINEL_.*ADVERTISE:/d" "$clone/deploy/compose.ecc.yaml" > deploy/changed.yaml
   # As Docker does after a change: all are stopped side by side, and made anew. podman-compose notices no change by itself.
   for n in 1 2 3 4 5; do podman stop --time 60 "deploy_n${n}_1" > /dev/null & done
   wait
@@ -84,6 +95,7 @@ unshare --net --mount --propagation private bash -euo pipefail -c '
   for n in 1 2 3 4 5; do ready $n; done
   [ "$(podman exec deploy_n1_1 printenv DCACHE_MAX_MEMORY)" = 512mb ] || fail "a change of the file has not come in"
   [ "$(run n3 kv get fruit)" = cherry ] || fail "all containers were made anew, and the value is gone"
+  [ "$(from_network n{1,2,3}:7701)" = cherry ] || fail "a Sentinel client in the network of the containers does not reach the master"
   $compose down -v > down.log 2>&1
   echo "five nodes of ecc mode: fine"
 
@@ -94,6 +106,8 @@ unshare --net --mount --propagation private bash -euo pipefail -c '
   $compose start > start.log 2>&1
   for n in 1 2 3; do ready $n; done
   [ "$(run n2 kv get fruit)" = cherry ] || fail "all nodes were stopped and started, and the value is gone"
+  podman kill deploy_n1_1
+  [ "$(from_host 127.0.0.1:770{1,2,3})" = cherry ] || fail "a Sentinel client on the host does not reach the master"
   $compose down -v > down.log 2>&1
   echo "three nodes of raft mode: fine"
 '
