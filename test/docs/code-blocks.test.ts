@@ -107,7 +107,18 @@ async function typeCommands(commands: readonly Typed[]): Promise<void> {
 async function runProgram(name: string): Promise<void> {
   // Programs like these go on until somebody ends them: they have a connection.
   const code = `await import('./${name}'); process.exit();`;
-  const child = new Child(name, ['--input-type=module', '--eval', code], { cwd: folder });
+  let lastTail = '';
+  const child = await until(
+    `${name} succeeds`,
+    async () => {
+      const attempt = new Child(name, ['--input-type=module', '--eval', code], { cwd: folder });
+      const { exitCode } = await attempt.ended;
+      lastTail = attempt.tail;
+      // After the README's kill the cluster has no node to spare, so one that is slow interrupts the service for a moment.
+      return exitCode !== 0 && cluster.output.includes('SIGKILL') ? undefined : attempt;
+    },
+    { onFailure: () => lastTail },
+  );
   expect(await child.ended, child.tail).toMatchObject({ exitCode: 0 });
   expect(child.output).toBe('');
 }
