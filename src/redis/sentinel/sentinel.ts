@@ -3,9 +3,10 @@ import { parseAddress } from '../../base/address.js';
 import { planFailover } from '../../cluster/discovery/assign-names.js';
 import type { DirectoryNode, FailoverRequest } from '../../cluster/discovery/directory.js';
 import { type DiscoveryView, type Master, NO_DISCOVERY } from '../../cluster/discovery/discovery-view.js';
-import { Channels, Message, type Subject, type Subscriber } from '../../links/pubsub/channels.js';
+import type { Subject, Subscriber } from '../../links/pubsub/channels.js';
 import type { Visitor } from '../../service/access.js';
 import type { Broker } from '../subscriptions.js';
+import { SentinelEvents } from './sentinel-events.js';
 
 /** A failover request may be lost, so it is repeated at this interval. */
 const FAILOVER_RETRY_MS = 250;
@@ -35,7 +36,7 @@ export type FailoverOutcome = 'moved' | 'no-candidate' | 'timed-out';
 export class Sentinel implements Broker {
   readonly downAfterMs: number;
   private readonly deps: SentinelDeps;
-  private readonly channels = new Channels();
+  private readonly events = new SentinelEvents();
   private readonly waiters = new Set<() => void>();
   private readonly requested = new Set<number>();
   /** The last master of each name. It outlives a period without an answer, so that the next master is announced as a switch. */
@@ -84,9 +85,11 @@ export class Sentinel implements Broker {
 
   update(state: SentinelState): void {
     const peersBefore = this.peers;
+    // A query waits while any name is unresolved.
+    const mayQueriesWait = this.current.masters.includes(undefined);
     this.current = state;
     for (const [index, master] of state.masters.entries()) {
-      if (master !== undefined) this.announceMaster(index, master);
+      if (master !== undefined) this.announceMaster(index, master, mayQueriesWait);
     }
     for (const peer of this.peers) {
       const before = peersBefore.find(({ nodeId }) => nodeId === peer.nodeId);
@@ -126,12 +129,12 @@ export class Sentinel implements Broker {
   }
 
   subscribe(subject: Subject, names: readonly Uint8Array[], subscriber: Subscriber): Promise<void> {
-    for (const name of names) this.channels.add(subject, name, subscriber);
+    for (const name of names) this.events.subscribe(subject, name, subscriber);
     return Promise.resolve();
   }
 
   unsubscribe(subject: Subject, names: readonly Uint8Array[], subscriber: Subscriber): void {
-    for (const name of names) this.channels.remove(subject, name, subscriber);
+    for (const name of names) this.events.unsubscribe(subject, name, subscriber);
   }
 
   /** Every user needs the events to follow a failover, whichever data channels that user may use. */
@@ -139,20 +142,20 @@ export class Sentinel implements Broker {
     return visitor.isFree() || visitor.user !== undefined;
   }
 
-  private announceMaster(index: number, master: Master): void {
+  private announceMaster(index: number, master: Master, mayQueriesWait: boolean): void {
     const before = this.announced[index];
     this.announced[index] = master;
     if (before === undefined || before.node.redisAddress === master.node.redisAddress) return;
     const { directory } = this.current.view;
-    // ioredis reconnects on every +switch-master, whatever its name, so a name that no client uses moves silently.
+    // ioredis 5 reconnects on every +switch-master, whatever its name, so a name that no client uses moves silently.
     if (index > 0 && !this.requested.has(index) && directory?.usedNames.includes(index) !== true) return;
     const name = this.nameOf(index);
     const [from, to] = [before, master].map(({ node }) => hostAndPort(node.redisAddress).join(' '));
     const isOldUp = directory?.nodes.find(({ nodeId }) => nodeId === before.node.nodeId)?.isUp === true;
     // Name 0 follows a new leader before the old one has been silent for long enough to count as down.
     const hasFailed = master.forcedFrom === '' && (index === 0 || !isOldUp);
-    if (hasFailed) this.publish('+sdown', `master ${name} ${from}`);
-    this.publish('+switch-master', `${name} ${from} ${to}`);
+    if (hasFailed) this.events.publish('+sdown', `master ${name} ${from}`);
+    this.events.publishSwitch(`${name} ${from} ${to}`, mayQueriesWait);
   }
 
   private announcePeer(before: DirectoryNode | undefined, peer: DirectoryNode): void {
@@ -160,11 +163,7 @@ export class Sentinel implements Broker {
     if (master === undefined || (before?.isUp ?? false) === peer.isUp) return;
     const channel = !peer.isUp ? '+sdown' : before?.runId === peer.runId ? '-sdown' : '+sentinel';
     const words = ['sentinel', peer.runId, ...hostAndPort(peer.sentinelAddress)];
-    this.publish(channel, [...words, '@', this.nameOf(0), ...hostAndPort(master.node.redisAddress)].join(' '));
-  }
-
-  private publish(channel: string, text: string): void {
-    this.channels.deliver(new Message(false, Buffer.from(channel), Buffer.from(text)));
+    this.events.publish(channel, [...words, '@', this.nameOf(0), ...hostAndPort(master.node.redisAddress)].join(' '));
   }
 }
 

@@ -2,6 +2,7 @@
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import type { FailoverRequest } from '../../../src/cluster/discovery/directory.js';
 import { type DiscoveryView, resolveMasters } from '../../../src/cluster/discovery/discovery-view.js';
+import { SWITCH_DELAY_MS } from '../../../src/redis/sentinel/sentinel-events.js';
 import { Sentinel } from '../../../src/redis/sentinel/sentinel.js';
 import { directoryOf, reportOf, viewOf } from '../../support/directories.js';
 import { FakeRedisPort } from '../../support/fake-redis-port.js';
@@ -112,10 +113,22 @@ test('publishes the failure of the master and the switch', async () => {
   ]);
 });
 
-test('publishes a switch that happened while it could name no master', async () => {
+test('delays a switch that ends a period without a master, and keeps later switches behind it', async () => {
+  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
+  await client.ask('SUBSCRIBE', '+switch-master');
   show(viewOf(undefined, { hasLeader: false }));
-  const events = await eventsOf(() => show(viewOf(directoryOf('n3 n2 n1'))));
-  expect(events).toContain('+switch-master cache 10.0.0.1 7501 10.0.0.3 7503');
+  const immediate = await eventsOf(() => {
+    show(viewOf(directoryOf('n3 n2 n1')));
+    show(viewOf(directoryOf('n2 n3 n1')));
+  });
+  expect(immediate).toContain('+sdown master cache 10.0.0.1 7501');
+  expect(immediate.join()).not.toContain('+switch-master');
+
+  // A client that subscribes during the delay already knows the new master.
+  expect(await eventsOf(() => void vi.advanceTimersByTime(SWITCH_DELAY_MS))).toEqual([]);
+
+  expect(await client.reply()).toContain('cache 10.0.0.1 7501 10.0.0.3 7503');
+  expect(await client.reply()).toContain('cache 10.0.0.3 7503 10.0.0.2 7502');
 });
 
 test('publishes the move of a numbered name only if a client uses it', async () => {

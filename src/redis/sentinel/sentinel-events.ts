@@ -1,0 +1,62 @@
+/** The Pub/Sub channels of a Sentinel port. A subscriber receives only the events that happened after it first subscribed. */
+import { Channels, Message, type Subject, type Subscriber } from '../../links/pubsub/channels.js';
+
+/** Long enough for a client to receive the reply to a waiting query and to connect to the new master. */
+export const SWITCH_DELAY_MS = 250;
+
+class NumberedEvent extends Message {
+  readonly sequence: number;
+
+  constructor(sequence: number, channel: string, text: string) {
+    super(false, Buffer.from(channel), Buffer.from(text));
+    this.sequence = sequence;
+  }
+}
+
+export class SentinelEvents {
+  private readonly channels = new Channels();
+  private readonly filters = new WeakMap<Subscriber, Subscriber>();
+  /** Delayed switches, oldest first. A timer is running exactly while this is not empty. */
+  private readonly delayed: NumberedEvent[] = [];
+  private nextSequence = 0;
+
+  subscribe(subject: Subject, name: Uint8Array, subscriber: Subscriber): void {
+    this.channels.add(subject, name, this.filterFor(subscriber));
+  }
+
+  unsubscribe(subject: Subject, name: Uint8Array, subscriber: Subscriber): void {
+    const filter = this.filters.get(subscriber);
+    if (filter !== undefined) this.channels.remove(subject, name, filter);
+  }
+
+  publish(channel: string, text: string): void {
+    this.channels.deliver(new NumberedEvent(this.nextSequence++, channel, text));
+  }
+
+  /**
+   * ioredis 5 with `failoverDetector` closes for good if `+switch-master` arrives while it is querying a Sentinel. After a period without
+   * a master, such queries are waiting for this very switch, so the event is delayed until they have completed. A later switch never
+   * overtakes a delayed one, because Jedis and go-redis take the address from the last event.
+   */
+  publishSwitch(text: string, mayQueriesWait: boolean): void {
+    if (!mayQueriesWait && this.delayed.length === 0) return this.publish('+switch-master', text);
+    this.delayed.push(new NumberedEvent(this.nextSequence++, '+switch-master', text));
+    if (this.delayed.length > 1) return;
+    setTimeout(() => {
+      for (const event of this.delayed.splice(0)) this.channels.deliver(event);
+    }, SWITCH_DELAY_MS).unref();
+  }
+
+  /** A client that subscribes during the delay already uses the new master, and the event would only make it reconnect. */
+  private filterFor(subscriber: Subscriber): Subscriber {
+    const firstSequence = this.nextSequence;
+    const filter = this.filters.get(subscriber) ?? {
+      onMessage: (message: Message, pattern: Uint8Array | undefined): void => {
+        if (message instanceof NumberedEvent && message.sequence >= firstSequence)
+          subscriber.onMessage(message, pattern);
+      },
+    };
+    this.filters.set(subscriber, filter);
+    return filter;
+  }
+}
