@@ -11,7 +11,7 @@ const LONG = [
   'test/redis/collections/{backlog,large-collections}.test.ts',
   'test/request-path/request-path.test.ts',
   'test/simulator/{many-seeds,minimize/minimize}.test.ts',
-  'test/docs/code-blocks.test.ts',
+  'test/docs/{client-failover,code-blocks}.test.ts',
   'test/actors/ecc/memory-{cap,reclaim}.test.ts',
 ];
 

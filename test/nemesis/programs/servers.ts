@@ -38,8 +38,14 @@ export async function startDcache(logFolder: string, flags: readonly string[]): 
   };
 }
 
+export const MASTER_NAME = 'jobs';
+
+export interface SentinelServers extends Servers {
+  readonly sentinelPorts: readonly number[];
+}
+
 /** Processes are named by their ports. The three Sentinels are never killed. */
-export async function startSentinel(logFolder: string): Promise<Servers> {
+export async function startSentinel(logFolder: string): Promise<SentinelServers> {
   const folder = makeTemporaryFolder('sentinel');
   const [primary = '', replica = '', ...sentinels] = (await freePorts(5)).map(String);
   const processes = new Map<string, NodeProcess>();
@@ -60,16 +66,17 @@ export async function startSentinel(logFolder: string): Promise<Servers> {
   await found(primary, durable, 'role:master');
   await found(replica, [...durable, `replicaof 127.0.0.1 ${primary}`], 'master_link_status:up');
   const rules = [
-    `monitor jobs 127.0.0.1 ${primary} 2`,
-    'down-after-milliseconds jobs 1000',
-    'failover-timeout jobs 5000',
+    `monitor ${MASTER_NAME} 127.0.0.1 ${primary} 2`,
+    `down-after-milliseconds ${MASTER_NAME} 1000`,
+    `failover-timeout ${MASTER_NAME} 5000`,
   ];
   const lines = rules.map((rule) => `sentinel ${rule}`);
   await Promise.all(sentinels.map((port) => found(port, lines, 'slaves=1,sentinels=3')));
   const leader = async (): Promise<string> =>
-    (await ask(sentinels[0] ?? '', 'SENTINEL', 'get-master-addr-by-name', 'jobs')).split('\r\n').at(-2) ?? '';
+    (await ask(sentinels[0] ?? '', 'SENTINEL', 'get-master-addr-by-name', MASTER_NAME)).split('\r\n').at(-2) ?? '';
   return {
     ...{ names: [primary, replica], leader, start },
+    sentinelPorts: sentinels.map(Number),
     nextPort: async () => Number(await leader()),
     processOf: (name) => {
       const known = processes.get(name);
