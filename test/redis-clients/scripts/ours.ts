@@ -29,7 +29,10 @@ export const OURS: Scripts = {
     ['READWRITE', '+OK'],
     ['ASKING', '+OK'],
     ['CLIENT MAINT_NOTIFICATIONS ON', "-ERR unknown subcommand 'MAINT_NOTIFICATIONS'. Try CLIENT HELP."],
-    ['SENTINEL MASTERS', "-ERR unknown command 'SENTINEL', with args beginning with: 'MASTERS' "],
+    [
+      'SENTINEL MASTERS',
+      "-ERR unknown command 'SENTINEL', with args beginning with: 'MASTERS' ; SENTINEL has a port of its own: --sentinel-listen, 7701 for n1 by default",
+    ],
     ['PING', '+PONG'],
   ],
   'what Redis has and dcache has not': [
