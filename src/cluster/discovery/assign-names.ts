@@ -7,7 +7,7 @@ import { type Assignment, type DirectoryNode, isEligible } from './directory.js'
 const UNASSIGNED: Assignment = { nodeId: '', epoch: 0, forcedFrom: '' };
 
 export interface NamingRules {
-  /** The number of names. It never shrinks, because applications depend on each name. */
+  /** The minimum number of names. Existing names are kept, because applications depend on them. */
   readonly count: number;
   /** The node that name 0 should point to: the leader in raft mode, which saves a hop. Undefined in ecc mode. */
   readonly preferred: string | undefined;

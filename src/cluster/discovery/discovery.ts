@@ -42,7 +42,7 @@ export interface DiscoveryContext {
   readonly leader: number;
   /** The factor by which Raft currently stretches its timeouts on an overloaded machine. */
   readonly patience: number;
-  readonly members: Pick<Members, 'list' | 'nextRaftId'>;
+  readonly members: Pick<Members, 'list' | 'founders'>;
   readonly connected: Pick<ReadonlySet<number>, 'has'>;
 }
 
@@ -275,7 +275,8 @@ function applyFailover(
   return planFailover(names, nodes, request.index) ?? names;
 }
 
-/** There is one name for each node that has ever joined, so no name disappears when a node is removed. */
-function nameCountOf({ nextRaftId }: DiscoveryContext['members']): number {
-  return Math.min(Math.max(1, nextRaftId - 1), LIMITS.maxNodes);
+/** There is one name per node. Raft ids are not counted, because a node that starts late or loses its disk gets a new one. */
+function nameCountOf({ list, founders }: DiscoveryContext['members']): number {
+  const nodes = new Set(list.map(({ nodeId }) => nodeId)).size;
+  return Math.min(Math.max(1, founders.length, nodes), LIMITS.maxNodes);
 }

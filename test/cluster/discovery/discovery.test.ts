@@ -21,6 +21,8 @@ class Cluster {
   readonly crashed = new Set<number>();
   /** Nodes of a release that has no discovery. */
   readonly old = new Set<number>();
+  /** Earlier Raft ids of nodes that have joined again. */
+  readonly replaced: Member[] = [];
   readonly transfers: number[] = [];
   readonly sent: DiscoveryMessage['type'][] = [];
   private readonly cores = new Map<number, Discovery>();
@@ -94,7 +96,7 @@ class Cluster {
   private context(id: number): DiscoveryContext {
     const connected = new Set(IDS.filter((peer) => peer !== id && !this.crashed.has(peer)));
     const { term, leader, patience } = this;
-    return { term, leader, patience, members: { list: MEMBERS, nextRaftId: 4 }, connected };
+    return { term, leader, patience, members: { list: [...this.replaced, ...MEMBERS], founders: IDS }, connected };
   }
 
   private core(id: number): Discovery {
@@ -109,6 +111,14 @@ describe('in ecc mode', () => {
     cluster.sent.length = 0;
     cluster.run(3 * TIMEOUT_TICKS);
     expect(cluster.sent).toEqual(Array(6).fill('directory'));
+  });
+
+  test('a node that has joined under a second Raft id adds no name', () => {
+    const cluster = new Cluster(false);
+    cluster.replaced.push({ raftId: 9 as RaftId, nodeId: 'n2' as NodeId } as Member);
+    cluster.silent.add(9);
+    cluster.run(2);
+    expect(cluster.masters(3)).toBe('n1 n2 n3');
   });
 
   test('a broken connection moves a name immediately, and silence after the timeout', () => {
