@@ -107,18 +107,7 @@ async function typeCommands(commands: readonly Typed[]): Promise<void> {
 async function runProgram(name: string): Promise<void> {
   // Programs like these go on until somebody ends them: they have a connection.
   const code = `await import('./${name}'); process.exit();`;
-  let lastTail = '';
-  const child = await until(
-    `${name} succeeds`,
-    async () => {
-      const attempt = new Child(name, ['--input-type=module', '--eval', code], { cwd: folder });
-      const { exitCode } = await attempt.ended;
-      lastTail = attempt.tail;
-      // After the README's kill the cluster has no node to spare, so one that is slow interrupts the service for a moment.
-      return exitCode !== 0 && cluster.output.includes('SIGKILL') ? undefined : attempt;
-    },
-    { onFailure: () => lastTail },
-  );
+  const child = new Child(name, ['--input-type=module', '--eval', code], { cwd: folder });
   expect(await child.ended, child.tail).toMatchObject({ exitCode: 0 });
   expect(child.output).toBe('');
 }
@@ -138,7 +127,11 @@ describe.each(PAGES)('%s', (page) => {
   // Each page gets its own cluster, because the README kills nodes.
   beforeAll(startQuickstart);
 
-  test.for(blocksOf(page).map((block, i) => ({ ...block, i, first: block.text.split('\n', 1)[0] })))(
+  // The block that kills nodes runs last, so that the others must succeed at their first attempt on a healthy cluster.
+  const killsNodes = ({ text }: { readonly text: string }): number => Number(text.includes('kill -9'));
+  const blocks = blocksOf(page).toSorted((a, b) => killsNodes(a) - killsNodes(b));
+
+  test.for(blocks.map((block, i) => ({ ...block, i, first: block.text.split('\n', 1)[0] })))(
     '$first ...',
     async ({ language, text, i }, { skip }) => {
       if (language !== 'sh') {
