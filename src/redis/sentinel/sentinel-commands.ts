@@ -54,7 +54,8 @@ const SENTINEL: Omit<Command, 'run'> = {
 export function sentinelCommands(sentinel: Sentinel): ReadonlyMap<string, Command> {
   const table = new Map([...COMMANDS].filter(([name]) => SHARED.includes(name)));
   const own: readonly Command[] = [
-    { ...SENTINEL, run: (client, args) => runSubcommand(sentinel, client, args) },
+    // A subcommand may wait, and a pipelined query must see the result of a FAILOVER before it.
+    { ...SENTINEL, goesAlone: true, run: (client, args) => runSubcommand(sentinel, client, args) },
     {
       ...SENTINEL,
       name: 'role',

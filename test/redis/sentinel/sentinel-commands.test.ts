@@ -6,7 +6,7 @@ import { SWITCH_DELAY_MS } from '../../../src/redis/sentinel/sentinel-events.js'
 import { Sentinel } from '../../../src/redis/sentinel/sentinel.js';
 import { directoryOf, reportOf, viewOf } from '../../support/directories.js';
 import { FakeRedisPort } from '../../support/fake-redis-port.js';
-import { type Decoded, decodeReply, lastReply } from '../../support/redis-replies.js';
+import { type Decoded, decodeReply, lastReply, pipeline } from '../../support/redis-replies.js';
 import { type RedisSocket, request } from '../../support/redis-socket.js';
 
 let sentinel: Sentinel;
@@ -177,4 +177,14 @@ test('FAILOVER returns when the name has moved, and refuses if no node can take 
   expect(await ask('SENTINEL FAILOVER cache')).toBe('OK');
   expect(await ask('SENTINEL GET-MASTER-ADDR-BY-NAME cache')).toEqual(['10.0.0.2', '7502']);
   expect(await ask('SENTINEL FAILOVER cache')).toMatch(/^-NOGOODSLAVE/);
+});
+
+test('a pipelined query sees the FAILOVER before it', async () => {
+  onFailover = ({ index, epoch }) => {
+    const directory = directoryOf('n1 n2 n3');
+    const names = directory.names.with(index, { nodeId: 'n3', epoch: epoch + 1, forcedFrom: 'n1' });
+    setImmediate(() => show(viewOf({ ...directory, names })));
+  };
+  const replies = await pipeline(client, ['SENTINEL FAILOVER cache', 'SENTINEL GET-MASTER-ADDR-BY-NAME cache']);
+  expect(replies).toEqual(['OK', ['10.0.0.3', '7503']]);
 });
