@@ -11,7 +11,7 @@ import type { Mode } from '../base/ids.js';
 import type { Code } from '../cluster/code-layout.js';
 import { place } from '../cluster/default-layout.js';
 import { resolveConfig } from '../node/config.js';
-import { basePortFlag, findSentinel, nextSteps, type StartedCluster } from './next-steps.js';
+import { basePortFlag, nextSteps, type StartedCluster } from './next-steps.js';
 import { roomForLines } from './output.js';
 import { programName } from './program.js';
 import { startCommand } from './start-command.js';
@@ -190,7 +190,7 @@ async function askFirst(basePort: number): Promise<ClusterReport | undefined> {
 function describeStarted(report: ClusterReport, running: readonly SupervisedNode[], shape: Shape): StartedCluster {
   const nodes = running.flatMap((child) => {
     const node = report.nodes.find(({ nodeId }) => nodeId === child.nodeId);
-    return node === undefined ? [] : [{ ...node, logFile: child.logFile, sentinel: findSentinel(child.readLog()) }];
+    return node === undefined ? [] : [{ ...node, logFile: child.logFile }];
   });
   const { mode, basePort, code } = shape;
   return { mode, basePort, mayFail: code?.m ?? Math.floor((nodes.length - 1) / 2), nodes };

@@ -7,15 +7,11 @@ import { BASE_PORT } from '../cluster/default-layout.js';
 import type { NodeReport } from '../reports/cluster-report.js';
 import { typedBy } from '../reports/status/typed-commands.js';
 
-export interface SentinelPort {
-  readonly address: string;
-  readonly masterName: string;
-}
-
-export interface StartedNode extends Pick<NodeReport, 'nodeId' | 'pid' | 'redisAddress' | 'httpAddress' | 'ecc'> {
+export interface StartedNode extends Pick<
+  NodeReport,
+  'nodeId' | 'pid' | 'redisAddress' | 'sentinel' | 'httpAddress' | 'ecc'
+> {
   readonly logFile: string;
-  /** Undefined if the port is turned off or was taken. */
-  readonly sentinel: SentinelPort | undefined;
 }
 
 export interface StartedCluster {
@@ -88,17 +84,6 @@ export function nextSteps(cluster: StartedCluster, program: string, environment:
 
 export function basePortFlag(basePort: number): string {
   return basePort === BASE_PORT ? '' : ` --base-port ${basePort}`;
-}
-
-/** Returns the line by which a node announces its Sentinel port. */
-export function announceSentinel(nodeId: string, { address, masterName }: SentinelPort): string {
-  return `${nodeId} serves Sentinel clients on ${address} (master name ${masterName})`;
-}
-
-/** Finds that line in the output of a node, in either log format. */
-export function findSentinel(output: string): SentinelPort | undefined {
-  const [, address, masterName] = /serves Sentinel clients on (\S+) \(master name (\S+?)\)/.exec(output) ?? [];
-  return address === undefined || masterName === undefined ? undefined : { address, masterName };
 }
 
 function hasRedisPort({ redisAddress }: StartedNode): boolean {

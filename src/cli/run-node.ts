@@ -8,7 +8,6 @@ import type { DcacheError } from '../base/errors.js';
 import type { Node } from '../node/node.js';
 import type { NodeOptions } from '../node/node-options.js';
 import { startNode } from '../node/start-node.js';
-import { announceSentinel } from './next-steps.js';
 import { programName } from './program.js';
 import { isOrphan } from './supervised-node.js';
 import { standardWriter } from '../system/line-writer.js';
@@ -49,12 +48,11 @@ export async function runNode(options: NodeOptions, say: (line: string) => void)
     const { node, closeLog } = await startNode(options, listener, programName());
     running = node;
     try {
-      const { nodeId, clientListen, dataFolder, sentinelName } = node.config;
+      const { nodeId, clientListen, dataFolder } = node.config;
       say(`${nodeId} listens on ${clientListen}, data in ${dataFolder}`);
       if (node.redisAddress !== '') say(`${nodeId} serves Redis clients on ${node.redisAddress}`);
-      if (node.sentinelAddress !== '') {
-        say(announceSentinel(nodeId, { address: node.sentinelAddress, masterName: sentinelName }));
-      }
+      const { address, masterName } = node.sentinelPort ?? {};
+      if (address !== undefined) say(`${nodeId} serves Sentinel clients on ${address} (master name ${masterName})`);
       narrate.begin(node.config.ecc);
       const why = await Promise.race([stopSignal.received, asked, failed]);
       const withAll = why === 'stopped';

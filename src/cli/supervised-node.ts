@@ -3,7 +3,7 @@
  * `cluster restart`), stopped. A node that ends in any other way stays down: somebody should look at its log.
  */
 import { spawn, type ChildProcess } from 'node:child_process';
-import { closeSync, fstatSync, mkdirSync, openSync, readSync } from 'node:fs';
+import { closeSync, mkdirSync, openSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { EXIT_RESTART } from '../base/errors.js';
@@ -53,8 +53,6 @@ export class SupervisedNode {
   private readonly flags: readonly string[];
   private readonly onRestart: () => void;
   private child: ChildProcess;
-  /** The size of the log file when the current process was started. */
-  private logOffset = 0;
   private stopping = false;
   private resolveExited: (exit: NodeExit) => void = () => undefined;
 
@@ -74,17 +72,6 @@ export class SupervisedNode {
     return this.child.pid;
   }
 
-  /** Returns what the current process has logged. The file also holds the output of earlier runs. */
-  readLog(): string {
-    const log = openSync(this.logFile, 'r');
-    try {
-      const bytes = Buffer.alloc(Math.max(0, fstatSync(log).size - this.logOffset));
-      return bytes.toString('utf8', 0, readSync(log, bytes, 0, bytes.length, this.logOffset));
-    } finally {
-      closeSync(log);
-    }
-  }
-
   /**
    * Asks the node to stop by closing its channel. A signal could count as a second one if the node has had its own, and would kill a
    * node that is still loading its code.
@@ -101,7 +88,6 @@ export class SupervisedNode {
 
   private spawn(): ChildProcess {
     const log = openSync(this.logFile, 'a');
-    this.logOffset = fstatSync(log).size;
     const child = spawn(process.execPath, [DCACHE, 'node', 'start', ...this.flags], {
       // By the channel a node notices when this process is gone (run-node.ts).
       stdio: ['ignore', log, log, 'ipc'],

@@ -40,6 +40,7 @@ import type { Users } from '../cluster/users.js';
 import type { ClusterView } from '../cluster/view.js';
 import { Access } from '../service/access.js';
 import type { Connected } from '../reports/activity/connected-clients.js';
+import type { NodeReport } from '../reports/cluster-report.js';
 import { KeyLookup } from '../reports/key-lookup.js';
 import { TopologyNews, topologyOf } from '../service/topology.js';
 import { KeyWatch } from '../store/watch/key-watch.js';
@@ -200,6 +201,7 @@ export class Node {
       dialer: this.security.dialer,
       control,
       redisAddress,
+      sentinel: () => this.sentinelPort,
       scripts: this.scripts.texts,
       startCommand: calling.startCommand,
       starts: this.starts,
@@ -284,9 +286,10 @@ export class Node {
     return this.redisPorts.addressOf('standalone');
   }
 
-  /** Where Sentinel clients connect; empty where they cannot. */
-  get sentinelAddress(): string {
-    return this.redisPorts.addressOf('sentinel');
+  /** Undefined if the port is closed. */
+  get sentinelPort(): NodeReport['sentinel'] {
+    const address = this.redisPorts.addressOf('sentinel');
+    return address === '' ? undefined : { address, masterName: this.config.sentinelName };
   }
 
   /** Clients, each connection. */

@@ -67,6 +67,7 @@ export interface ReportParts {
   readonly control: () => ActorRef<ControlActor> | undefined;
   /** Where Redis clients connect; empty where they cannot. */
   readonly redisAddress: () => string;
+  readonly sentinel: () => NodeReport['sentinel'];
   readonly scripts: Pick<ScriptTexts, 'find'>;
   /** How this node is started again, and the others. */
   readonly startCommand: string;
@@ -105,6 +106,7 @@ export class Reports {
       controlAddress: speaker.controlAddress,
       httpAddress: speaker.httpAddress,
       redisAddress: this.parts.redisAddress(),
+      sentinel: this.parts.sentinel(),
       role: view?.role ?? 'starting',
       term: view?.term ?? 0,
       commit: raft?.hardState.commit ?? 0,

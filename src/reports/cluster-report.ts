@@ -12,6 +12,8 @@ export interface NodeReport {
   readonly httpAddress: string;
   /** Where Redis clients connect; empty where they cannot. */
   readonly redisAddress: string;
+  /** Undefined if the port is closed, if the node is down, or if it or the node that was asked runs an earlier release. */
+  readonly sentinel?: { readonly address: string; readonly masterName: string } | undefined;
   readonly role: string;
   readonly term: number;
   readonly commit: number;

@@ -1,6 +1,6 @@
 /** The commands that `cluster start` suggests. test/docs/code-blocks.test.ts runs them against a real cluster. */
 import { expect, test } from 'vitest';
-import { announceSentinel, findSentinel, nextSteps, type StartedNode } from '../../src/cli/next-steps.js';
+import { nextSteps, type StartedNode } from '../../src/cli/next-steps.js';
 import { place } from '../../src/cluster/default-layout.js';
 
 interface Variant {
@@ -85,12 +85,4 @@ test('uses dcache kv if the Redis ports are off', () => {
     'kill -9 105 104',
     'dcache kv get fruit',
   ]);
-});
-
-test('finds the Sentinel port of a node in both log formats', () => {
-  const port = { address: '127.0.0.1:7702', masterName: 'shop.cache' };
-  const line = announceSentinel('n2', port);
-  expect(findSentinel(`${line}\n`)).toEqual(port);
-  expect(findSentinel(JSON.stringify({ msg: line }))).toEqual(port);
-  expect(findSentinel('n2 serves Redis clients on 127.0.0.1:7502\n')).toBeUndefined();
 });

@@ -95,12 +95,21 @@ export interface NodeStatusResponse {
   /** The quickest answer to the node that was asked for the cluster, of those of the last minute; 0 unless it has asked for so long. */
   leastAnswerMs: number;
   /** Resident memory of the node's process, `bytes` included. Absent if the node is down, or if it or the node that was asked runs an earlier release. */
-  residentBytes?: number | undefined;
+  residentBytes?:
+    | number
+    | undefined;
+  /** Absent if the port is closed, if the node is down, or if it or the node that was asked runs an earlier release. */
+  sentinel?: SentinelPort | undefined;
 }
 
 export interface NodeStatusResponse_BytesForEntry {
   key: string;
   value: number;
+}
+
+export interface SentinelPort {
+  address: string;
+  masterName: string;
 }
 
 /** A snapshot on its way to a follower. */
@@ -781,6 +790,7 @@ function createBaseNodeStatusResponse(): NodeStatusResponse {
     startCommand: "",
     leastAnswerMs: 0,
     residentBytes: undefined,
+    sentinel: undefined,
   };
 }
 
@@ -896,6 +906,9 @@ export const NodeStatusResponse: MessageFns<NodeStatusResponse> = {
     }
     if (message.residentBytes !== undefined) {
       writer.uint32(376).uint64(message.residentBytes);
+    }
+    if (message.sentinel !== undefined) {
+      SentinelPort.encode(message.sentinel, writer.uint32(386).fork()).join();
     }
     return writer;
   },
@@ -1212,6 +1225,14 @@ export const NodeStatusResponse: MessageFns<NodeStatusResponse> = {
             message.residentBytes = longToNumber(reader.uint64());
             continue;
           }
+          case 48: {
+            if (tag !== 386) {
+              break;
+            }
+
+            message.sentinel = SentinelPort.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1267,6 +1288,63 @@ export const NodeStatusResponse_BytesForEntry: MessageFns<NodeStatusResponse_Byt
             }
 
             message.value = longToNumber(reader.uint64());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseSentinelPort(): SentinelPort {
+  return { address: "", masterName: "" };
+}
+
+export const SentinelPort: MessageFns<SentinelPort> = {
+  encode(message: SentinelPort, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.address !== "") {
+      writer.uint32(10).string(message.address);
+    }
+    if (message.masterName !== "") {
+      writer.uint32(18).string(message.masterName);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): SentinelPort {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseSentinelPort();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.address = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.masterName = reader.string();
             continue;
           }
         }
