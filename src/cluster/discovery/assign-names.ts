@@ -12,17 +12,17 @@ export interface NamingRules {
   /** The node that name 0 should point to: the leader in raft mode, which saves a hop. Undefined in ecc mode. */
   readonly preferred: string | undefined;
   /** Nodes that failed recently. They get no name from a healthy node, so that a flapping node does not move clients repeatedly. */
-  readonly unsteady: ReadonlySet<string>;
+  readonly recentlyFailed: ReadonlySet<string>;
 }
 
 export function planNames(
   before: readonly Assignment[],
   nodes: readonly DirectoryNode[],
-  { count, preferred, unsteady }: NamingRules,
+  { count, preferred, recentlyFailed }: NamingRules,
 ): readonly Assignment[] {
   const names = Array.from({ length: Math.max(count, before.length) }, (_, i) => before[i] ?? UNASSIGNED);
   const eligible = nodes.filter(isEligible).map(({ nodeId }) => nodeId);
-  const steady = eligible.filter((nodeId) => !unsteady.has(nodeId));
+  const stable = eligible.filter((nodeId) => !recentlyFailed.has(nodeId));
 
   const [first = UNASSIGNED] = names;
   if (preferred !== undefined && eligible.includes(preferred) && first.nodeId !== preferred) {
@@ -31,11 +31,11 @@ export function planNames(
   }
   for (const [index, name] of names.entries()) {
     if (eligible.includes(name.nodeId)) continue;
-    const [target] = byLoad(names, steady.length > 0 ? steady : eligible);
+    const [target] = byLoad(names, stable.length > 0 ? stable : eligible);
     if (target !== undefined) names[index] = moved(name, target);
   }
   for (const [index, name] of [...names.entries()].slice(1).reverse()) {
-    const [target] = byLoad(names, steady);
+    const [target] = byLoad(names, stable);
     if (target === undefined || loadOf(names, name.nodeId) < loadOf(names, target) + 2) continue;
     names[index] = moved(name, target);
   }

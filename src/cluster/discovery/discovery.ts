@@ -23,8 +23,8 @@ import type { DiscoveryView } from './discovery-view.js';
 
 /** A directory expires after this many failure timeouts without a refresh. */
 const EXPIRY_TIMEOUTS = 4;
-/** A node counts as unsteady for this many intervals after it went down: about ten seconds by default. */
-const UNSTEADY_INTERVALS = 14;
+/** The hold-down time, for which a node that went down gets no name from a healthy node: about ten seconds by default. */
+const HOLD_DOWN_INTERVALS = 14;
 
 export interface DiscoveryOptions {
   readonly raftId: number;
@@ -146,7 +146,8 @@ export class Discovery {
       directory: isExpired ? undefined : this.directory,
       nameCount: nameCountOf(members),
       hasLeader,
-      isLeaderSilent: hasLeader && isExpired && this.now - this.contact.first > EXPIRY_TIMEOUTS * this.timeoutTicks,
+      leaderLacksDiscovery:
+        hasLeader && isExpired && this.now - this.contact.first > EXPIRY_TIMEOUTS * this.timeoutTicks,
       disconnected: recent.map(([nodeId]) => nodeId).filter((nodeId) => !linked.has(nodeId)),
     };
   }
@@ -210,7 +211,7 @@ export class Discovery {
     const planned = planNames(before?.names ?? [], nodes, {
       count: nameCountOf(members),
       preferred: options.followsLeader ? options.nodeId : undefined,
-      unsteady: this.unsteadyNodes(leadership),
+      recentlyFailed: this.recentlyFailedNodes(leadership),
     });
     const names = applyFailover(planned, nodes, leadership.failover);
     leadership.failover = undefined;
@@ -249,8 +250,8 @@ export class Discovery {
     return nodes;
   }
 
-  private unsteadyNodes({ downTicks }: Leadership): ReadonlySet<string> {
-    const recent = [...downTicks].filter(([, tick]) => this.now - tick < UNSTEADY_INTERVALS * this.intervalTicks);
+  private recentlyFailedNodes({ downTicks }: Leadership): ReadonlySet<string> {
+    const recent = [...downTicks].filter(([, tick]) => this.now - tick < HOLD_DOWN_INTERVALS * this.intervalTicks);
     return new Set(recent.map(([nodeId]) => nodeId));
   }
 }

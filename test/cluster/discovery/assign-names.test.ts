@@ -4,7 +4,7 @@ import { type NamingRules, planFailover, planNames } from '../../../src/cluster/
 import type { Assignment } from '../../../src/cluster/discovery/directory.js';
 import { assignments, directoryNode, directoryOf } from '../../support/directories.js';
 
-const RULES: NamingRules = { count: 3, preferred: undefined, unsteady: new Set() };
+const RULES: NamingRules = { count: 3, preferred: undefined, recentlyFailed: new Set() };
 const text = (names: readonly Assignment[] | undefined): string | undefined =>
   names?.map(({ nodeId }) => nodeId).join(' ');
 
@@ -19,13 +19,13 @@ test('only the names of a failed node move', () => {
   expect(plan('n1 n2 n3', [1, 2, 3])).toBe('n1 n2 n3');
 });
 
-test('a node that returns takes a numbered name, and not before it is steady', () => {
+test('a node that returns takes a numbered name, and not before its hold-down time has passed', () => {
   expect(plan('n2 n2 n3', [])).toBe('n2 n1 n3');
-  expect(plan('n2 n2 n3', [], { unsteady: new Set(['n1']) })).toBe('n2 n2 n3');
+  expect(plan('n2 n2 n3', [], { recentlyFailed: new Set(['n1']) })).toBe('n2 n2 n3');
 });
 
-test('an unsteady node takes the names if no other node is up', () => {
-  expect(plan('n2 n2 n3', [2, 3], { unsteady: new Set(['n1']) })).toBe('n1 n1 n1');
+test('a recently failed node takes the names if no other node is up', () => {
+  expect(plan('n2 n2 n3', [2, 3], { recentlyFailed: new Set(['n1']) })).toBe('n1 n1 n1');
 });
 
 test('name 0 follows the preferred node if that is up', () => {
