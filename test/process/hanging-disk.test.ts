@@ -1,6 +1,7 @@
 /** One disk stops answering without an error. */
 import { expect, test } from 'vitest';
 import { CAN_HANG_DISKS, HangingDisks } from '../support/hanging-disk.js';
+import { agreedMaster, masterAt } from '../support/sentinel-queries.js';
 import { setAll, untilRedundant } from './ecc-scene.js';
 import { playScene, readAll, type Scene, SCENE_TIMEOUT_MS } from './harness.js';
 
@@ -36,6 +37,11 @@ test.runIf(CAN_HANG_DISKS).each([
         await scene.node(sick).says(`the disk of ${sick} hangs`);
         expect(await isReady(scene, sick)).toBe(false);
         for (const id of healthy) await scene.until(`${id} is ready`, () => isReady(scene, id));
+        await agreedMaster(scene, healthy);
+        await scene.until(
+          `${sick} does not name itself`,
+          async () => (await masterAt(scene, sick, 'mymaster')) !== sick,
+        );
 
         disks.recover(sick);
         await scene.until(`${sick} is ready again`, () => isReady(scene, sick));

@@ -78,6 +78,12 @@ describe.each(SHAPES)('in %s', { timeout: SCENE_TIMEOUT_MS }, (_, shape) => {
         RedisSocket.open(sentinel),
       ]);
       worker.send('BLPOP jobs 0\r\n');
+      let interruptions = 0;
+      await cluster.client('n1').subscribe(
+        'news',
+        () => undefined,
+        () => interruptions++,
+      );
       await subscriber.ask('SUBSCRIBE', 'news');
       await watcher.ask('SUBSCRIBE', '+switch-master');
       await cluster.until('the worker waits', async () => /blocked_clients:1/.test(await idle.ask('INFO', 'clients')));
@@ -86,6 +92,7 @@ describe.each(SHAPES)('in %s', { timeout: SCENE_TIMEOUT_MS }, (_, shape) => {
 
       for (const socket of [worker, subscriber, idle]) expect(await socket.rest()).toBe('');
       await watcher.rest();
+      await cluster.until("the library's subscription is interrupted", () => interruptions > 0);
       for (const socket of [worker, subscriber, idle, watcher]) socket.close();
       await cluster.until(
         'no master is named',

@@ -6,6 +6,7 @@ import { DcacheError } from '../../../src/base/errors.js';
 import type { Incarnation, NodeId, RaftId } from '../../../src/base/ids.js';
 import { NULL_LOGGER } from '../../../src/base/log.js';
 import { EMPTY_MAP, type ClusterMap, type GroupMember } from '../../../src/cluster/cluster-map.js';
+import type { Directory } from '../../../src/cluster/discovery/directory.js';
 import { DEFAULT_ECC_TIMINGS } from '../../../src/cluster/ecc-timings.js';
 import { EMPTY_REPORT, type DataReport, type GroupEpoch } from '../../../src/cluster/heartbeat.js';
 import type { LeaseGrant } from '../../../src/cluster/lease-holder.js';
@@ -30,6 +31,7 @@ export class EccNode {
   handsOver = true;
   readonly failures: unknown[] = [];
   view: ClusterView | undefined;
+  directory: Directory | undefined;
   map: ClusterMap = EMPTY_MAP;
   mapIndex = 0;
   grant: LeaseGrant = { leaseEndMs: 0, mapIndex: 0, exceptGroups: [] };
@@ -85,6 +87,7 @@ export class EccNode {
 
   private onEvent(event: ControlEvent): void {
     if (event.type === 'view') this.view = event.view;
+    if (event.type === 'discovery') this.directory = event.view.directory;
     if (event.type === 'restore') this.restored = event.index;
     if (event.type === 'let-go') this.letGo.push(...event.groups);
     // Nothing is under way there, ever.
