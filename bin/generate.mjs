@@ -48,7 +48,7 @@ async function generate(args) {
   const { METRICS } = await compiled('base/metrics.js');
   const redisCommands = async () => ({
     present: (await compiled('redis/command-table.js')).COMMANDS,
-    absent: (await compiled('redis/absent-commands.js')).ABSENT_COMMANDS,
+    absent: (await compiled('redis/absent-commands.js')).UNSUPPORTED_COMMANDS,
   });
   const pages = await renderPages({ manifest, errors: ERRORS, exitCodes: EXIT_CODES, metrics: METRICS, redisCommands });
   stale.push(...reconcile(new Map([...renderManifest(manifest), ...pages]), [], check));

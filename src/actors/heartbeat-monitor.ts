@@ -30,7 +30,7 @@ import { encodeContactContext, sequenceOfContactContext } from './control/read-c
 import type { RaftStateMachine } from './raft-state-machine.js';
 import type { Scheduler } from './runtime/scheduler.js';
 
-export interface HeartbeatMonitorParts {
+export interface HeartbeatMonitorDeps {
   readonly ecc: EccOptions;
   /** Of this node. */
   readonly incarnation: number;
@@ -61,7 +61,7 @@ interface Proposed {
 }
 
 export class HeartbeatMonitor {
-  private readonly parts: HeartbeatMonitorParts;
+  private readonly deps: HeartbeatMonitorDeps;
   readonly losses: DataLosses;
   readonly drains: NodeDrains;
   private readonly observer: NodeObserver;
@@ -78,9 +78,9 @@ export class HeartbeatMonitor {
   private isPausing = false;
   private stopped = false;
 
-  constructor(parts: HeartbeatMonitorParts) {
-    this.parts = parts;
-    const { ecc, scheduler, latestMs } = parts;
+  constructor(deps: HeartbeatMonitorDeps) {
+    this.deps = deps;
+    const { ecc, scheduler, latestMs } = deps;
     const nowMs = scheduler.nowMs();
     const { heartbeatMs: periodMs } = ecc.timings;
     this.timer = new CompanionTimer(scheduler, { periodMs, latestMs }, () => this.look());
@@ -92,16 +92,16 @@ export class HeartbeatMonitor {
       replaceAfterMs,
       groupsPerNode,
       leadsSinceMs: nowMs,
-      term: parts.term,
-      patience: parts.raft.patience,
-      members: parts.members,
-      clusterVersion: parts.clusterVersion,
+      term: deps.term,
+      patience: deps.raft.patience,
+      members: deps.members,
+      clusterVersion: deps.clusterVersion,
     });
-    const shared = { monitor: this.observer, scheduler, map: parts.map, onAsked: () => this.maybePropose() };
+    const shared = { monitor: this.observer, scheduler, map: deps.map, onAsked: () => this.maybePropose() };
     this.losses = new DataLosses(shared);
     this.drains = new NodeDrains(shared);
-    this.firstIndex = parts.raft.status().lastIndex;
-    this.observer.onMap(parts.map(), nowMs, 0);
+    this.firstIndex = deps.raft.status().lastIndex;
+    this.observer.onMap(deps.map(), nowMs, 0);
   }
 
   start(): void {
@@ -122,7 +122,7 @@ export class HeartbeatMonitor {
 
   /** What is under way already has no effect the second time. */
   private maybeDropDictionary(): void {
-    const { raft, scheduler, dictionaries, map, isCaughtUp } = this.parts;
+    const { raft, scheduler, dictionaries, map, isCaughtUp } = this.deps;
     if (dictionaries().list.length < 2 || !isCaughtUp()) return;
     const observed = this.observer.observations(scheduler.nowMs());
     const command = planDictionaryDrop(dictionaries(), map(), observed, this.firstIndex);
@@ -138,11 +138,11 @@ export class HeartbeatMonitor {
 
   /** A member's, known to be its own. Undefined when its sender's life is over. */
   onHeartbeat(heartbeat: Heartbeat): HeartbeatReply | undefined {
-    const nowMs = this.parts.scheduler.nowMs();
+    const nowMs = this.deps.scheduler.nowMs();
     const isNews = this.observer.isNews(heartbeat, nowMs);
-    const { lastIndex } = this.parts.raft.status();
-    const { quorumContactMs, groupsUnderWay: underWay } = this;
-    const context = { nowMs, quorumContactMs, lastLogIndex: lastIndex, underWay };
+    const { lastIndex } = this.deps.raft.status();
+    const { quorumContactMs, groupsInProgress: inProgress } = this;
+    const context = { nowMs, quorumContactMs, lastLogIndex: lastIndex, inProgress };
     const reply = this.observer.onHeartbeat(heartbeat, context);
     if (isNews) this.proposeSoon();
     return reply;
@@ -150,7 +150,7 @@ export class HeartbeatMonitor {
 
   /** A question of this node has been answered; it may be somebody else's. */
   onReadState({ context }: ReadState): void {
-    const { incarnation, term } = this.parts;
+    const { incarnation, term } = this.deps;
     const sequence = sequenceOfContactContext(context, incarnation, term);
     const answered = this.questions.find((question) => question.sequence === sequence);
     if (answered === undefined) return;
@@ -160,8 +160,8 @@ export class HeartbeatMonitor {
 
   /** Everything up to `index` has been applied. */
   onApplied(index: number): void {
-    const map = this.parts.map();
-    this.observer.onMap(map, this.parts.scheduler.nowMs(), index);
+    const map = this.deps.map();
+    this.observer.onMap(map, this.deps.scheduler.nowMs(), index);
     this.losses.onApplied();
     this.drains.look();
     const done = this.proposed.filter((proposed) => proposed.index <= index);
@@ -171,24 +171,24 @@ export class HeartbeatMonitor {
     );
     for (const { type: command, index: at } of idle) {
       // A defect of the planner, who would ask for the same again and again; the next tick is soon enough.
-      this.parts.logger.error({ command, index: at }, 'a planned change had no effect');
+      this.deps.logger.error({ command, index: at }, 'a planned change had no effect');
     }
     if (idle.length === 0) this.maybePropose();
   }
 
   private askQuorum(): void {
-    const { raft, incarnation, term, scheduler } = this.parts;
+    const { raft, incarnation, term, scheduler } = this.deps;
     const sequence = ++this.lastQuestion;
     this.questions.push({ sequence, askedMs: scheduler.nowMs() });
     raft.readIndex(encodeContactContext(incarnation, term, sequence));
   }
 
-  private get groupsUnderWay(): ReadonlySet<number> {
+  private get groupsInProgress(): ReadonlySet<number> {
     return new Set(this.proposed.flatMap(({ group }) => group ?? []));
   }
 
   private proposeSoon(): void {
-    const { scheduler } = this.parts;
+    const { scheduler } = this.deps;
     const pauseMs = this.observer.planPauseMs(scheduler.nowMs());
     if (pauseMs === 0) return this.maybePropose();
     if (this.isPausing) return;
@@ -200,16 +200,16 @@ export class HeartbeatMonitor {
   }
 
   private maybePropose(): void {
-    const { raft, scheduler, logger, isCaughtUp } = this.parts;
+    const { raft, scheduler, logger, isCaughtUp } = this.deps;
     if (!isCaughtUp() || this.proposed.some(({ group }) => group === undefined)) return;
-    for (const command of this.observer.plan(scheduler.nowMs(), this.groupsUnderWay)) {
+    for (const command of this.observer.plan(scheduler.nowMs(), this.groupsInProgress)) {
       const result = raft.propose(encodeMapCommand(command));
       if (result.type !== 'appended') return; // leadership is being handed over; planned again with the next tick
       const group = 'group' in command ? command.group : undefined;
       const { index } = result;
-      const why = command.type === 'begin-move' ? this.observer.whyItMoves(command, scheduler.nowMs()) : undefined;
+      const why = command.type === 'begin-move' ? this.observer.moveReason(command, scheduler.nowMs()) : undefined;
       logger.info({ ...inShort(command), index, ...(why === undefined ? {} : { why }) }, 'changing the cluster map');
-      this.proposed = [...this.proposed, { index, type: command.type, group, map: this.parts.map() }];
+      this.proposed = [...this.proposed, { index, type: command.type, group, map: this.deps.map() }];
     }
   }
 }

@@ -27,7 +27,7 @@ import type { ReadState, Ready, SoftState } from '../raft/ready.js';
 import type { NodeStatus } from '../raft/status.js';
 import type { ConfState, Entry, Snapshot } from '../raft/types.js';
 import type { Scheduler } from './runtime/scheduler.js';
-import { CommitNews } from './control/commit-news.js';
+import { CommitNotices } from './control/commit-news.js';
 import { SpareFollowers } from './control/spare-followers.js';
 
 /** What it tells, in the order in which it happens. */
@@ -58,7 +58,7 @@ export class RaftStateMachine {
   private readonly logger: Logger;
   private readonly listener: RaftEvents;
   /** Undefined: followers are told of a commit at once. */
-  private readonly news: CommitNews | undefined;
+  private readonly news: CommitNotices | undefined;
   /** Undefined: all followers are sent everything at once. */
   private readonly spares: SpareFollowers | undefined;
   /** Applications under way, oldest first, and the index that ends each. */
@@ -77,7 +77,7 @@ export class RaftStateMachine {
       scheduler: Scheduler;
       logger: Logger;
       /** Followers may hear a little later what nobody waits for, if that saves messages. */
-      holdsCommitNews: boolean;
+      holdsCommitNotices: boolean;
       listener: RaftEvents;
     },
   ) {
@@ -87,10 +87,10 @@ export class RaftStateMachine {
     this.logger = parts.logger;
     this.listener = parts.listener;
     const send = (messages: readonly PeerMessage[]): void => this.listener.send(messages);
-    if (parts.holdsCommitNews) {
+    if (parts.holdsCommitNotices) {
       const spares = new SpareFollowers({ scheduler: parts.scheduler, quorum: () => this.raw.quorum, send });
       this.spares = spares;
-      this.news = new CommitNews(parts.scheduler, (news) => send(spares.take(news)));
+      this.news = new CommitNotices(parts.scheduler, (news) => send(spares.take(news)));
     }
     this.raw = new RawNode({ ...config, storage: parts.log, asyncStorageWrites: true });
   }

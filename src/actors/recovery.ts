@@ -11,13 +11,13 @@ import { errorFields } from '../base/log.js';
 import { sameMember, type Group, type GroupMember } from '../cluster/cluster-map.js';
 import type { ShardReply } from '../replication/messages.js';
 import type { Segment } from '../store/segment.js';
-import type { GroupParts } from './ecc/group-parts.js';
+import type { GroupDeps } from './ecc/group-parts.js';
 import type { SegmentRebuilder } from './ecc/ports.js';
 import type { LedPartition, Replica } from './ecc/replica.js';
 import { BackgroundRebuild } from './recovery/background-rebuild.js';
 import { DegradedReads, REBUILT_BYTES } from './recovery/degraded-reads.js';
 import { LossSweep } from './recovery/loss-sweep.js';
-import type { Haste } from './recovery/rebuild-scheduler.js';
+import type { RebuildPriority } from './recovery/rebuild-scheduler.js';
 import type { ScrubbedGroup } from './recovery/scrubber.js';
 import { SegmentSolver } from './recovery/segment-solver.js';
 import { StripeCheck } from './recovery/stripe-check.js';
@@ -30,7 +30,7 @@ export interface LedHere {
 
 export class Recovery implements SegmentRebuilder {
   readonly scrubbed: ScrubbedGroup;
-  private readonly parts: GroupParts;
+  private readonly deps: GroupDeps;
   private readonly questions: ShardFetcher;
   private readonly reads: DegradedReads;
   private readonly background: BackgroundRebuild;
@@ -40,18 +40,18 @@ export class Recovery implements SegmentRebuilder {
   private readonly needed = new Set<string>();
 
   /** @param led the partitions of this group that are led here, at any time */
-  constructor(group: Group, replica: Replica, led: LedHere, parts: GroupParts) {
-    const { spec, scheduler, logger, metrics, troubles, buffers, turns, rebuildDelayMs: delayMs } = parts;
+  constructor(group: Group, replica: Replica, led: LedHere, deps: GroupDeps) {
+    const { spec, scheduler, logger, metrics, troubles, buffers, turns, rebuildDelayMs: delayMs } = deps;
     const { k, codec, memory } = spec;
     const self = spec.self.nodeId;
     const { id } = group;
-    this.parts = parts;
+    this.deps = deps;
     this.group = group;
     const questions = new ShardFetcher({
       group: id,
       memory,
       scheduler,
-      send: (to, message) => parts.links.send(to, message),
+      send: (to, message) => deps.links.send(to, message),
     });
     const solver = this.newSolver();
     const reads = new DegradedReads({
@@ -60,7 +60,7 @@ export class Recovery implements SegmentRebuilder {
       onRebuilt: () => metrics.counter('rebuilds', { result: 'done' }).add(),
       hopeless: (): DcacheError | undefined => troubles.withoutShards(id),
       // While a holder stays away, or refills, its segments may take what is free: they are wanted again.
-      cacheBytes: () => (this.background.isUnderWay || this.actsForLearner(led) ? Infinity : REBUILT_BYTES),
+      cacheBytes: () => (this.background.isInProgress || this.actsForLearner(led) ? Infinity : REBUILT_BYTES),
     });
     const check = new StripeCheck({
       ...{ self, group: id, k, replica, codec, questions, solver, rebuilder: reads, buffers, turns, logger },
@@ -84,7 +84,7 @@ export class Recovery implements SegmentRebuilder {
       primary: (position) => led.primary(position),
       onLost: (segments) => {
         metrics.counter('lostSegments', {}).add(segments);
-        parts.pumpLater(id);
+        deps.pumpLater(id);
       },
     });
     this.onMap(group);
@@ -95,8 +95,8 @@ export class Recovery implements SegmentRebuilder {
     return this.sweep.isDamaged;
   }
 
-  rebuild(position: number, numbers: readonly number[], haste?: Haste): Promise<void> {
-    return this.reads.rebuild(position, numbers, haste);
+  rebuild(position: number, numbers: readonly number[], priority?: RebuildPriority): Promise<void> {
+    return this.reads.rebuild(position, numbers, priority);
   }
 
   /** A learner needs a segment whose bytes are not here. The store tells it again as long as that is so. */
@@ -107,8 +107,8 @@ export class Recovery implements SegmentRebuilder {
     this.rebuild(position, [number], 'patient')
       .then(
         // At once: where memory is short the segment may be dropped again in the next turn.
-        () => this.parts.pump(),
-        (error: unknown) => this.parts.logger.warn({ position, number, ...errorFields(error) }, 'no rebuild'),
+        () => this.deps.pump(),
+        (error: unknown) => this.deps.logger.warn({ position, number, ...errorFields(error) }, 'no rebuild'),
       )
       .finally(() => this.needed.delete(name));
   }
@@ -124,7 +124,7 @@ export class Recovery implements SegmentRebuilder {
 
   onMap(group: Group): void {
     this.group = group;
-    this.questions.onMembers(othersInSync(group, this.parts.spec.self), group.joining);
+    this.questions.onMembers(othersInSync(group, this.deps.spec.self), group.joining);
     this.sweep.onGroup(group);
   }
 
@@ -144,14 +144,14 @@ export class Recovery implements SegmentRebuilder {
   }
 
   private newSolver(): SegmentSolver {
-    const { spec, pool, links, logger, metrics } = this.parts;
+    const { spec, pool, links, logger, metrics } = this.deps;
     const group = this.group.id;
     return new SegmentSolver({
       ...{ group, k: spec.k, code: spec.codec, pool, logger },
       onWrong: (stripe, givers) => {
         metrics.counter('rebuilds', { result: 'wrong' }).add();
         for (const giver of givers) {
-          if (giver === spec.self.nodeId) this.parts.suspect(group, stripe);
+          if (giver === spec.self.nodeId) this.deps.suspect(group, stripe);
           else links.send(giver, { type: 'shard-suspect', group, stripe });
         }
       },

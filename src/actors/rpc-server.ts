@@ -15,14 +15,14 @@ import {
   releaseOf,
 } from '../cluster/cluster-version.js';
 import { slotOf } from '../cluster/slots.js';
-import { Access, usersUnknown, type Visitor } from '../service/access.js';
+import { Access, usersUnknown, type AuthContext } from '../service/access.js';
 import { Activity } from '../reports/activity/activity.js';
 import { RequestCounts } from '../reports/activity/request-counts.js';
 import { answerTo, type Ask, type KvAnswer } from '../service/ask.js';
-import { byOldRequests } from '../service/by-old-requests.js';
+import { emulateWithOldRequests } from '../service/by-old-requests.js';
 import { type NumberedPage, numberedScan, numberedScanOf } from '../service/numbered-scan.js';
 import { openCursor, sealCursor } from '../service/sealed-cursor.js';
-import type { TopologyNews } from '../service/topology.js';
+import type { TopologyUpdates } from '../service/topology.js';
 import { checkRequest, isOfVersion2 } from '../store/commands/commands.js';
 import { type MarkedCounts, NONE_MARKED, sumOfCounts } from '../store/databases.js';
 import {
@@ -43,7 +43,7 @@ import { type Counting, pendingOf, type PendingRequest } from './data/pending-re
 /** What carries requests out: the shard store, or what raft mode has in its place. */
 export interface KvPlane extends Pick<
   DataPlane,
-  'ask' | 'readAtOnce' | 'holdable' | 'whenSettled' | 'notServing' | 'shortage'
+  'ask' | 'tryFastGet' | 'holdable' | 'whenSettled' | 'notServing' | 'shortage'
 > {
   /** Undefined until the node knows its cluster. */
   readonly currentView: { readonly clusterId: string | undefined; readonly clusterVersion: number } | undefined;
@@ -139,7 +139,7 @@ function withoutHashes(request: KvRequest): KvRequest | undefined {
 }
 
 export class RpcServer {
-  readonly topology: TopologyNews;
+  readonly topology: TopologyUpdates;
   readonly counts: RequestCounts;
   readonly plane: KvPlane;
   readonly metrics: Metrics;
@@ -147,12 +147,12 @@ export class RpcServer {
   readonly access: Access;
   readonly activity: Activity;
   /** Of the cluster, as the control side has told it: the plane hears of it later while it restores a snapshot. */
-  toldVersion = 0;
+  publishedVersion = 0;
   private readonly outcomes = new Outcomes(this);
   /** The cluster knows every kind of request. Versions only rise, so it is not asked again. */
   private knowsAll = false;
 
-  constructor(plane: KvPlane, topology: TopologyNews, metrics: Metrics, access = new Access()) {
+  constructor(plane: KvPlane, topology: TopologyUpdates, metrics: Metrics, access = new Access()) {
     this.plane = plane;
     this.metrics = metrics;
     this.access = access;
@@ -191,80 +191,88 @@ export class RpcServer {
    * asked, and may be refused then.
    * @param forwarded it comes from another node
    */
-  readAtOnce(visitor: Visitor, request: GetRequest, forwarded: boolean): GetReply | undefined {
+  tryFastGet(authContext: AuthContext, request: GetRequest, forwarded: boolean): GetReply | undefined {
     const { plane } = this;
-    if (plane.readAtOnce === undefined || visitor.mustWait || !isFitFor(visitor, request)) return undefined;
+    if (plane.tryFastGet === undefined || authContext.mustWait || !isFitFor(authContext, request)) return undefined;
     const startedAtMs = performance.now();
-    const reply = plane.readAtOnce(request);
+    const reply = plane.tryFastGet(request);
     if (reply === undefined) return undefined;
     const ms = this.counts.onAnswered(request.type, 'OK', startedAtMs);
-    if (!forwarded) this.activity.onReply(request, reply, ms, visitor.address);
+    if (!forwarded) this.activity.onReply(request, reply, ms, authContext.address);
     return reply;
   }
 
   /** As the data plane's, of a key that he may read. */
-  whenSettled(visitor: Visitor, key: Uint8Array, then: () => void): boolean {
-    if (visitor.mustWait || !isFitFor(visitor, { type: 'get', key })) return false;
+  whenSettled(authContext: AuthContext, key: Uint8Array, then: () => void): boolean {
+    if (authContext.mustWait || !isFitFor(authContext, { type: 'get', key })) return false;
     return this.plane.whenSettled?.(key, then) === true;
   }
 
   /** @param timeoutMs 0 for the default. @param forwarded it comes from another node, so it is answered here or not at all. */
-  ask(visitor: Visitor, request: KvRequest, timeoutMs: number, forwarded: boolean, caller: Caller<KvAnswer>): void {
-    const known = request.type === 'get' ? this.readAtOnce(visitor, request, forwarded) : undefined;
+  ask(
+    authContext: AuthContext,
+    request: KvRequest,
+    timeoutMs: number,
+    forwarded: boolean,
+    caller: Caller<KvAnswer>,
+  ): void {
+    const known = request.type === 'get' ? this.tryFastGet(authContext, request, forwarded) : undefined;
     if (known !== undefined) return caller.onReply(known);
-    if (visitor.mustWait) {
-      const again = (): void => this.ask(visitor, request, timeoutMs, forwarded, caller);
+    if (authContext.mustWait) {
+      const again = (): void => this.ask(authContext, request, timeoutMs, forwarded, caller);
       return this.onceUsersAreKnown(again, caller, requestTimeout(timeoutMs), 0);
     }
     // Who forwards it has seen that the cluster knows it.
     if (!forwarded && !this.knowsAll && this.isTooNew(request)) {
-      const again = (known: KvRequest): void => this.ask(visitor, known, timeoutMs, forwarded, caller);
-      return this.inOlderCluster(visitor, request, caller, again, (part) =>
-        this.execute(visitor, part, timeoutMs, false),
+      const again = (known: KvRequest): void => this.ask(authContext, known, timeoutMs, forwarded, caller);
+      return this.inOlderCluster(authContext, request, caller, again, (part) =>
+        this.execute(authContext, part, timeoutMs, false),
       );
     }
     if (!forwarded && isScripted(request)) {
       return caller.onFailure(new DcacheError('INVALID_ARGUMENT', 'scripts come in by the Redis port'));
     }
-    if (this.refuses(visitor, request, caller)) return;
-    const asked = this.outcomes.begin(request, caller, forwarded ? undefined : visitor.address, 0);
+    if (this.refuses(authContext, request, caller)) return;
+    const asked = this.outcomes.begin(request, caller, forwarded ? undefined : authContext.address, 0);
     // Between nodes, cursors travel as the data plane has them.
-    if (request.type === 'scan' && !forwarded) this.scan(request, requestTimeout(timeoutMs), asked, visitor);
+    if (request.type === 'scan' && !forwarded) this.scan(request, requestTimeout(timeoutMs), asked, authContext);
     else this.plane.ask(request, requestTimeout(timeoutMs), forwarded, asked);
   }
 
-  execute(visitor: Visitor, request: KvRequest, timeoutMs: number, forwarded: boolean): Promise<KvAnswer> {
-    return answerTo((caller) => this.ask(visitor, request, timeoutMs, forwarded, caller));
+  execute(authContext: AuthContext, request: KvRequest, timeoutMs: number, forwarded: boolean): Promise<KvAnswer> {
+    return answerTo((caller) => this.ask(authContext, request, timeoutMs, forwarded, caller));
   }
 
   /**
    * As `ask`, for clients that cannot be told to come again: what is definitely not done, and may be in a moment, is asked again until its
    * time is over.
    */
-  askPatiently(visitor: Visitor, request: KvRequest, caller: Caller<KvAnswer>): void {
-    if (visitor.mustWait) {
-      const again = (): void => this.askPatiently(visitor, request, caller);
+  submitWithRetry(authContext: AuthContext, request: KvRequest, caller: Caller<KvAnswer>): void {
+    if (authContext.mustWait) {
+      const again = (): void => this.submitWithRetry(authContext, request, caller);
       return this.onceUsersAreKnown(again, caller, patienceWith(request), SHORTAGE_PATIENCE_MS);
     }
     if (!this.knowsAll && this.isTooNew(request)) {
-      const again = (known: KvRequest): void => this.askPatiently(visitor, known, caller);
-      return this.inOlderCluster(visitor, request, caller, again, (part) => this.executePatiently(visitor, part));
+      const again = (known: KvRequest): void => this.submitWithRetry(authContext, known, caller);
+      return this.inOlderCluster(authContext, request, caller, again, (part) =>
+        this.executeWithRetry(authContext, part),
+      );
     }
-    if (this.refuses(visitor, request, caller)) return;
-    const asked = this.outcomes.begin(request, caller, visitor.address, FIRST_PAUSE_MS);
+    if (this.refuses(authContext, request, caller)) return;
+    const asked = this.outcomes.begin(request, caller, authContext.address, FIRST_PAUSE_MS);
     this.plane.ask(request, patienceWith(request), false, asked);
   }
 
-  executePatiently(visitor: Visitor, request: KvRequest): Promise<KvAnswer> {
-    return answerTo((caller) => this.askPatiently(visitor, request, caller));
+  executeWithRetry(authContext: AuthContext, request: KvRequest): Promise<KvAnswer> {
+    return answerTo((caller) => this.submitWithRetry(authContext, request, caller));
   }
 
   /**
-   * A page of the keys with `prefix` (numbered-scan.ts); waits as `executePatiently` does.
+   * A page of the keys with `prefix` (numbered-scan.ts); waits as `executeWithRetry` does.
    * @param from 0 for the first page. @param partitions only those, ascending
    */
   async scanFrom(
-    visitor: Visitor,
+    authContext: AuthContext,
     from: number,
     prefix: Uint8Array,
     limit: number,
@@ -274,25 +282,25 @@ export class RpcServer {
     const isPartitioned = mode === 'ecc';
     const request = { type: 'scan', prefix, limit, withValues: false, withHashes: true } as const;
     const scan = async (asked: ScanRequest): Promise<ScanReply> => {
-      const answer = await this.executePatiently(visitor, asked);
+      const answer = await this.executeWithRetry(authContext, asked);
       if (answer.type !== 'scan') throw new DcacheError('INTERNAL', `a scan was answered by ${answer.type}`);
       return answer;
     };
     const page = await (partitions === undefined
       ? numberedScan(from, { isPartitioned, partitions: primaries.length }, request, scan)
       : numberedScanOf(partitions, from, isPartitioned, request, scan));
-    return { ...page, entries: visitor.visible(page.entries) };
+    return { ...page, entries: authContext.visible(page.entries) };
   }
 
-  /** How many keys there are; waits as `executePatiently` does. @param partitions only in those */
-  async countKeys(visitor: Visitor, partitions?: readonly number[]): Promise<KeyCounts> {
+  /** How many keys there are; waits as `executeWithRetry` does. @param partitions only in those */
+  async countKeys(authContext: AuthContext, partitions?: readonly number[]): Promise<KeyCounts> {
     const isWhole = partitions === undefined || this.topology.current.mode !== 'ecc';
     let [keys, marked] = [0, NONE_MARKED];
     if (isWhole && partitions?.length === 0) return { keys, marked };
     const requests: KvRequest[] = isWhole
       ? [{ type: 'count' }]
       : partitions.map((partition) => ({ type: 'count', partition }));
-    const answers = await Promise.all(requests.map((request) => this.executePatiently(visitor, request)));
+    const answers = await Promise.all(requests.map((request) => this.executeWithRetry(authContext, request)));
     for (const answer of answers) {
       if (answer.type !== 'count') throw new DcacheError('INTERNAL', `a count was answered by ${answer.type}`);
       keys += answer.keys;
@@ -337,7 +345,7 @@ export class RpcServer {
 
   /** As this node has applied it (cluster/cluster-version.ts). */
   private get clusterVersion(): number {
-    return Math.max(this.toldVersion, this.plane.currentView?.clusterVersion ?? 0);
+    return Math.max(this.publishedVersion, this.plane.currentView?.clusterVersion ?? 0);
   }
 
   private isTooNew(request: KvRequest): boolean {
@@ -348,13 +356,13 @@ export class RpcServer {
 
   /** @param again asks anew. @param ask for each of the requests that do the same in the first release */
   private inOlderCluster(
-    visitor: Visitor,
+    authContext: AuthContext,
     request: KvRequest,
     caller: Caller<KvAnswer>,
     again: (known: KvRequest) => void,
     ask: Ask,
   ): void {
-    if (versionFor(request) <= this.clusterVersion) return this.asOldRequests(visitor, request, caller, ask);
+    if (versionFor(request) <= this.clusterVersion) return this.asOldRequests(authContext, request, caller, ask);
     const known = withoutHashes(request);
     if (known !== undefined) again(known);
     else this.onceRisen(request, caller, () => again(request));
@@ -382,9 +390,9 @@ export class RpcServer {
     look();
   }
 
-  private asOldRequests(visitor: Visitor, request: KvRequest, caller: Caller<KvAnswer>, ask: Ask): void {
-    if (this.refuses(visitor, request, caller)) return;
-    byOldRequests(ask, request, Date.now).then(
+  private asOldRequests(authContext: AuthContext, request: KvRequest, caller: Caller<KvAnswer>, ask: Ask): void {
+    if (this.refuses(authContext, request, caller)) return;
+    emulateWithOldRequests(ask, request, Date.now).then(
       (answer) => caller.onReply(answer),
       (error: unknown) => caller.onFailure(asDcacheError(error)),
     );
@@ -412,9 +420,9 @@ export class RpcServer {
   }
 
   /** Whether the request is not valid, or not allowed; the caller has been told so. */
-  private refuses(visitor: Visitor, request: KvRequest, caller: Caller<KvAnswer>): boolean {
+  private refuses(authContext: AuthContext, request: KvRequest, caller: Caller<KvAnswer>): boolean {
     try {
-      visitor.check(request);
+      authContext.check(request);
       checkRequest(request);
       if (
         request.type === 'transaction' &&
@@ -430,14 +438,14 @@ export class RpcServer {
   }
 
   /** Throws what `execute` would reject with for a request whose value, still to come, has `valueBytes`. */
-  check(visitor: Visitor, request: KvRequest, valueBytes: number): void {
+  check(authContext: AuthContext, request: KvRequest, valueBytes: number): void {
     // Else he is looked at when the value is there.
-    if (!visitor.mustWait) visitor.check(request);
+    if (!authContext.mustWait) authContext.check(request);
     checkRequest(request);
     checkValueBytes(valueBytes);
   }
 
-  private scan(request: ScanRequest, timeoutMs: number, asked: Caller, visitor: Visitor): void {
+  private scan(request: ScanRequest, timeoutMs: number, asked: Caller, authContext: AuthContext): void {
     const { clusterId } = this;
     const { prefix } = request;
     let cursor: Uint8Array;
@@ -450,8 +458,8 @@ export class RpcServer {
       onReply: (reply) => {
         if (reply.type !== 'scan') return asked.onReply(reply);
         // Users may have changed meanwhile.
-        if (this.refuses(visitor, request, asked)) return;
-        const entries = visitor.visible(reply.entries);
+        if (this.refuses(authContext, request, asked)) return;
+        const entries = authContext.visible(reply.entries);
         asked.onReply({ ...reply, entries, cursor: sealCursor(reply.cursor, clusterId, prefix) });
       },
       onFailure: (error) => asked.onFailure(error),
@@ -460,9 +468,9 @@ export class RpcServer {
 }
 
 /** Whether the request is valid, and he may make it. */
-function isFitFor(visitor: Visitor, request: KvRequest): boolean {
+function isFitFor(authContext: AuthContext, request: KvRequest): boolean {
   try {
-    visitor.check(request);
+    authContext.check(request);
     checkRequest(request);
     return true;
   } catch {

@@ -14,7 +14,7 @@ import { asDcacheError, DcacheError } from '../base/errors.js';
 import type { NodeId } from '../base/ids.js';
 import {
   EMPTY_MAP,
-  placeOf,
+  shardPositionOf,
   sameMember,
   type ClusterMap,
   type GroupMember,
@@ -22,9 +22,9 @@ import {
 } from '../cluster/cluster-map.js';
 import { RESUME_CLUSTER_VERSION } from '../cluster/cluster-version.js';
 import { DEFAULT_ECC_TIMINGS } from '../cluster/ecc-timings.js';
-import { placesOf } from '../cluster/places.js';
+import { shardCountsOf } from '../cluster/places.js';
 import type { ClusterView } from '../cluster/view.js';
-import { RefillPause } from '../recovery/refill-pause.js';
+import { ResyncBackoff } from '../recovery/refill-pause.js';
 import type { GroupImage } from '../replication/group-image.js';
 import { mostPlaces } from '../replication/memory-reserve.js';
 import { type DataMessage, isRoutine } from '../replication/messages.js';
@@ -41,32 +41,32 @@ import type { DataPlane, DataStats, EccReport, ScrubRun } from './data/data-plan
 import type { PendingRequest } from './data/pending-request.js';
 import { Reporter, reportOf } from './ecc/data-report.js';
 import { freeBytesOf, statsOf, underCap } from './ecc/memory-stats.js';
-import { Checkpoints, type DiskParts } from './ecc/disk/checkpoints.js';
+import { Checkpoints, type DiskDeps } from './ecc/disk/checkpoints.js';
 import { EccRouter } from './ecc/ecc-router.js';
-import { Inheritance } from './ecc/inheritance.js';
+import { RestoredImages } from './ecc/inheritance.js';
 import { Leave } from './ecc/leave.js';
 import { LoadMeter } from './ecc/load-meter.js';
 import { LocalGroups } from './ecc/local-groups.js';
 import { MapLog } from './ecc/map-log.js';
 import { type Holdable, nearRules } from './ecc/partition/near-holds.js';
 import type { PartitionService } from './ecc/partition/partition-service.js';
-import type { DataLinkHandler, DataLinks, ShardStoreParts } from './ecc/ports.js';
+import type { DataLinkHandler, DataLinks, ShardStoreDeps } from './ecc/ports.js';
 import { Ticks } from './ecc/ticks.js';
-import { Troubles } from './ecc/troubles.js';
+import { UnavailableGroups } from './ecc/troubles.js';
 import { guardedScheduler } from './runtime/scheduler.js';
 
 export class ShardStore implements DataPlane, DataLinkHandler {
-  private readonly parts: ShardStoreParts;
+  private readonly deps: ShardStoreDeps;
   /** Once the groups are known. */
   private memory: NodeMemory | undefined;
   private readonly lease: LeaseReader;
-  private readonly troubles = new Troubles();
+  private readonly troubles = new UnavailableGroups();
   private readonly router: EccRouter;
   private readonly mapLog: MapLog;
   private readonly reporter: Reporter;
   private readonly leaving: Leave;
   private readonly compression: Compression;
-  private readonly refillPause = new RefillPause();
+  private readonly refillPause = new ResyncBackoff();
   private readonly meter: LoadMeter;
   /** Once the groups are known. */
   private pace: TransferPace | undefined;
@@ -81,7 +81,7 @@ export class ShardStore implements DataPlane, DataLinkHandler {
   private readonly ticks: Ticks;
   /** For values that are on their way out. */
   private readonly slab = new ByteSlab();
-  private readonly inheritance: Inheritance;
+  private readonly restoredImages: RestoredImages;
   readonly checkpoints: Checkpoints | undefined;
   /** Of the map that groups are given. */
   private newestIndex = 0;
@@ -92,11 +92,11 @@ export class ShardStore implements DataPlane, DataLinkHandler {
   /** While there are no groups: what it has room for. */
   private readonly mostPlacesAtFirst: number;
 
-  constructor(parts: ShardStoreParts) {
-    const { self, scheduler, forwarder, readGrant, files, logger } = parts;
-    this.parts = parts;
-    this.inheritance = parts.inheritance ?? new Inheritance(self);
-    const { code, memoryRules, layout = STANDARD_LAYOUT } = parts;
+  constructor(deps: ShardStoreDeps) {
+    const { self, scheduler, forwarder, readGrant, files, logger } = deps;
+    this.deps = deps;
+    this.restoredImages = deps.restoredImages ?? new RestoredImages(self);
+    const { code, memoryRules, layout = STANDARD_LAYOUT } = deps;
     this.mostPlacesAtFirst = mostPlaces(memoryRules.maxBytes, { ...code, layout });
     this.lease = new LeaseReader({ readGrant, nowMs: () => scheduler.nowMs() });
     this.router = new EccRouter({
@@ -106,18 +106,18 @@ export class ShardStore implements DataPlane, DataLinkHandler {
       troubles: this.troubles,
       serve: this.serve.bind(this),
     });
-    this.mapLog = new MapLog({ files, logger, onSnapshotWritten: (written) => parts.onSnapshotWritten(written) });
-    this.reporter = new Reporter((report) => parts.report(report));
-    this.meter = new LoadMeter(parts.processorMs);
+    this.mapLog = new MapLog({ files, logger, onSnapshotWritten: (written) => deps.onSnapshotWritten(written) });
+    this.reporter = new Reporter((report) => deps.report(report));
+    this.meter = new LoadMeter(deps.processorMs);
     this.compression = new Compression({
-      options: parts.compression,
-      ...{ scheduler, logger, metrics: parts.metrics },
+      options: deps.compression,
+      ...{ scheduler, logger, metrics: deps.metrics },
       mostBytes: layout.fragmentAboveBytes,
       view: () => this.currentView,
       stores: () => this.stores,
-      submit: (requests, onTaken) => parts.submit(requests, onTaken),
+      submit: (requests, onTaken) => deps.submit(requests, onTaken),
     });
-    this.checkpoints = parts.disk && this.newCheckpoints(parts.disk);
+    this.checkpoints = deps.disk && this.newCheckpoints(deps.disk);
     this.leaving = new Leave(self, scheduler);
     this.ticks = new Ticks({
       scheduler,
@@ -155,13 +155,13 @@ export class ShardStore implements DataPlane, DataLinkHandler {
     return true;
   }
 
-  readAtOnce(request: GetRequest): GetReply | undefined {
+  tryFastGet(request: GetRequest): GetReply | undefined {
     const name = this.router.partitionOf(request.key);
     const service = name && this.groups?.groups.get(name.group)?.services[name.position];
     if (service === undefined) return undefined;
     if (this.stopped) return undefined;
     try {
-      const reply = service.readAtOnce(request, this.slab);
+      const reply = service.tryFastGet(request, this.slab);
       if (reply !== undefined) this.readsAtOnce++;
       return reply;
     } catch (error) {
@@ -219,10 +219,10 @@ export class ShardStore implements DataPlane, DataLinkHandler {
   }
 
   /** After `stop`, once: all that the next life of this node could go on with, in the order of the groups. Nothing of a core that has failed. */
-  bequeath(): readonly GroupImage[] {
+  exportImages(): readonly GroupImage[] {
     assert(this.stopped, 'an image is cut after the last acknowledgement');
     if (this.hasFailed) return [];
-    const images = [...this.inheritance.passOn(), ...(this.groups?.bequeath(this.appliedIndex) ?? [])];
+    const images = [...this.restoredImages.passOn(), ...(this.groups?.exportImages(this.appliedIndex) ?? [])];
     return images.sort((a, b) => a.group - b.group);
   }
 
@@ -245,14 +245,14 @@ export class ShardStore implements DataPlane, DataLinkHandler {
 
   get notServing(): string | undefined {
     const { notServing } = this.router;
-    if (notServing !== undefined || this.inheritance.isSettled) return notServing;
+    if (notServing !== undefined || this.restoredImages.isSettled) return notServing;
     return 'the node has read its values from its disk, and waits for the others';
   }
 
   /** Whether every group has enough members, as far as a Raft leader has told this node. It also holds while the node is stopping. */
   get isClusterServing(): boolean {
     const hasLeader = (this.currentView?.leader ?? 0) !== 0 && this.map.groups.length > 0;
-    return hasLeader && this.inheritance.isSettled && !this.router.isHindered;
+    return hasLeader && this.restoredImages.isSettled && !this.router.isHindered;
   }
 
   get shortage(): DcacheError | undefined {
@@ -261,7 +261,7 @@ export class ShardStore implements DataPlane, DataLinkHandler {
 
   /** A holder that is not in sync holds nothing yet that could stand in for others. */
   get notReady(): string | undefined {
-    const { self } = this.parts;
+    const { self } = this.deps;
     const { nodeId } = self;
     const held = this.map.groups.filter(({ holders }) => holders.includes(nodeId));
     const inSync = held.filter((group) => group.inSync.some((member) => sameMember(member, self))).length;
@@ -302,14 +302,14 @@ export class ShardStore implements DataPlane, DataLinkHandler {
   }
 
   get ecc(): EccReport {
-    const { incarnation } = this.parts.self;
+    const { incarnation } = this.deps.self;
     const { map, appliedIndex: mapIndex } = this;
     const { leftMs: leaseLeftMs } = this.lease;
     const damaged = (this.groups?.damaged ?? []).map(({ group }) => group);
     const lostGroups = [...new Set([...this.troubles.lostGroups, ...damaged])].sort((a, b) => a - b);
     const { led: partitionsLed = 0, transfers = [], candidateBytes = 0 } = this.groups ?? {};
-    const memory = underCap(this.memory, this.parts.memoryRules.maxBytes);
-    const refillPauseMs = this.refillPause.leftMs(this.parts.scheduler.nowMs());
+    const memory = underCap(this.memory, this.deps.memoryRules.maxBytes);
+    const refillPauseMs = this.refillPause.leftMs(this.deps.scheduler.nowMs());
     const sums = { partitionsLed, candidateBytes, refillPauseMs, mostPlaces: this.mostPlaces };
     return { map, mapIndex, incarnation, leaseLeftMs, lostGroups, transfers, memory, ...sums };
   }
@@ -317,9 +317,9 @@ export class ShardStore implements DataPlane, DataLinkHandler {
   // ------------------------------------------------------------------ data links
 
   onMessages(from: GroupMember, messages: readonly DataMessage[]): void {
-    const { groups, ticks, parts } = this;
+    const { groups, ticks, deps } = this;
     ticks.stir();
-    const nowMs = parts.scheduler.nowMs();
+    const nowMs = deps.scheduler.nowMs();
     try {
       for (const message of messages) {
         if (this.stopped) return;
@@ -328,7 +328,7 @@ export class ShardStore implements DataPlane, DataLinkHandler {
         const group = groups?.groups.get(message.group);
         if (group !== undefined) group.onMessage(from, message, nowMs);
         // The sender's map is newer, or older, than the one here.
-        else if (groups !== undefined) parts.metrics.counter('misdirected', {}).add();
+        else if (groups !== undefined) deps.metrics.counter('misdirected', {}).add();
       }
     } catch (error) {
       this.fail(error);
@@ -379,8 +379,8 @@ export class ShardStore implements DataPlane, DataLinkHandler {
       case 'leave-refused':
         return this.leaving.onRefused();
       case 'troubles':
-        this.troubles.onTroubles(event.troubles);
-        return this.router.onTroubles();
+        this.troubles.onUnavailableGroups(event.troubles);
+        return this.router.onUnavailableGroups();
       case 'snapshot-due':
         void this.mapLog.cut();
         return;
@@ -405,10 +405,10 @@ export class ShardStore implements DataPlane, DataLinkHandler {
     this.checkpoints?.takeSetting();
     this.troubles.onMap(map);
     if (hasChanged) {
-      this.memory?.onPlaces(placesOf(map, this.parts.self.nodeId));
+      this.memory?.onPlaces(shardCountsOf(map, this.deps.self.nodeId));
       this.maybeOpenGroups();
     }
-    if (hasChanged || !this.inheritance.isSettled) this.groups?.onMap(map, index);
+    if (hasChanged || !this.restoredImages.isSettled) this.groups?.onMap(map, index);
     // Not before: groups take their roles one after the other, and a report in between must not count for this map.
     this.mapLog.onMap(index);
     // What this node has led until now may need what is dropped since.
@@ -420,7 +420,7 @@ export class ShardStore implements DataPlane, DataLinkHandler {
       this.router.onMap(map);
       this.router.prepareFor(new Set(map.groups.flatMap(({ joining }) => joining.map(({ nodeId }) => nodeId))));
     }
-    this.parts.submit({ proposals: [], reads: [], applied: index }, () => undefined);
+    this.deps.submit({ proposals: [], reads: [], applied: index }, () => undefined);
     this.report();
     this.maybeHaveLeft();
   }
@@ -429,25 +429,25 @@ export class ShardStore implements DataPlane, DataLinkHandler {
   private maybeOpenGroups(): void {
     const clusterId = this.currentView?.clusterId;
     if (this.groups !== undefined || clusterId === undefined || this.map.groups.length === 0) return;
-    const { self, wallMs, memoryRules, scrubIntervalMs, rebuildDelayMs, logger, metrics, newReplica } = this.parts;
+    const { self, wallMs, memoryRules, scrubIntervalMs, rebuildDelayMs, logger, metrics, newReplica } = this.deps;
     const { k, m } = this.map;
-    const { codec, pool } = this.parts.openCoding(k, m);
+    const { codec, pool } = this.deps.openCoding(k, m);
     this.checkpoints?.takeSetting();
-    const shape = { k, m, layout: this.parts.layout ?? STANDARD_LAYOUT, places: placesOf(this.map, self.nodeId) };
-    const memory = new NodeMemory(this.inheritance.pool, memoryRules, shape, this.parts.buffers);
+    const shape = { k, m, layout: this.deps.layout ?? STANDARD_LAYOUT, places: shardCountsOf(this.map, self.nodeId) };
+    const memory = new NodeMemory(this.restoredImages.pool, memoryRules, shape, this.deps.buffers);
     this.memory = memory;
     const backlogBytes = (to: NodeId): number => this.links?.backlogBytes(to) ?? 0;
-    const pace = new TransferPace({ bytesPerSecond: this.parts.recoveryRate, backlogBytes });
+    const pace = new TransferPace({ bytesPerSecond: this.deps.recoveryRate, backlogBytes });
     this.pace = pace;
     this.groups = new LocalGroups({
       spec: { self, k, m, clusterId, codec, memory, packer: this.compression.packer, pace },
       pack: (write) => this.compression.writes.of(write),
       packValue: (key, value) => this.compression.writes.pack(key, value),
       newRepacking: () => this.compression.newRepacking(),
-      scripts: this.parts.scripts,
-      watch: this.parts.watch,
+      scripts: this.deps.scripts,
+      watch: this.deps.watch,
       ...(newReplica === undefined ? {} : { newReplica }),
-      inheritance: this.inheritance,
+      restoredImages: this.restoredImages,
       checkpoints: this.checkpoints,
       diskTrouble: () => this.checkpoints?.refusal,
       isDiskStuck: () => this.checkpoints?.isStuck === true,
@@ -455,12 +455,12 @@ export class ShardStore implements DataPlane, DataLinkHandler {
       pool,
       links: { send: (to, message) => this.links?.send(to, message) },
       lease: this.lease,
-      nearRules: nearRules(this.parts.driftPercent ?? DEFAULT_ECC_TIMINGS.driftPercent, memoryRules.maxBytes),
-      confirmsReads: this.parts.confirmsReads ?? false,
+      nearRules: nearRules(this.deps.driftPercent ?? DEFAULT_ECC_TIMINGS.driftPercent, memoryRules.maxBytes),
+      confirmsReads: this.deps.confirmsReads ?? false,
       clusterVersion: () => this.currentView?.clusterVersion ?? 0,
-      scheduler: guardedScheduler(this.parts.scheduler, (task) => this.guarded(task)),
+      scheduler: guardedScheduler(this.deps.scheduler, (task) => this.guarded(task)),
       wallMs,
-      pieceSizes: this.parts.pieceSizes,
+      pieceSizes: this.deps.pieceSizes,
       scrubIntervalMs,
       rebuildDelayMs,
       logger,
@@ -475,8 +475,8 @@ export class ShardStore implements DataPlane, DataLinkHandler {
     this.groups.onMap(this.map, this.appliedIndex);
   }
 
-  private newCheckpoints(disk: DiskParts): Checkpoints {
-    const { self, code, scheduler, logger } = this.parts;
+  private newCheckpoints(disk: DiskDeps): Checkpoints {
+    const { self, code, scheduler, logger } = this.deps;
     return new Checkpoints({
       ...{ ...disk, self, m: code.m, logger },
       scheduler: guardedScheduler(scheduler, (task) => this.guarded(task)),
@@ -485,8 +485,8 @@ export class ShardStore implements DataPlane, DataLinkHandler {
         return clusterId === undefined ? undefined : { clusterId, mapIndex: this.newestIndex };
       },
       isTold: () => (this.currentView?.clusterVersion ?? 0) >= RESUME_CLUSTER_VERSION,
-      isUpToDate: () => this.inheritance.isSettled && this.lease.leftMs > 0,
-      isDecided: (group) => !this.inheritance.isOpen(group),
+      isUpToDate: () => this.restoredImages.isSettled && this.lease.leftMs > 0,
+      isDecided: (group) => !this.restoredImages.isOpen(group),
       heldBytes: () => this.memory?.heldBytes ?? 0,
       replica: (group) => this.groups?.replica(group),
       onProgress: (group) => this.guarded(() => this.groups?.onDiskProgress(group)),
@@ -504,15 +504,15 @@ export class ShardStore implements DataPlane, DataLinkHandler {
       `${what}: ${why}; its files are set aside; start it again, and it resyncs from its peers`,
     );
     this.stopped = this.hasFailed = true;
-    this.inheritance.onStale(what);
+    this.restoredImages.onStale(what);
     void Promise.resolve(this.checkpoints?.disown()).then(() => this.fail(error));
   }
 
   private connectPeers(): void {
-    const { self } = this.parts;
+    const { self } = this.deps;
     const neighbours = new Set(
       this.map.groups.flatMap((group) =>
-        placeOf(group, self.nodeId) < 0 ? [] : [...group.holders, ...group.joining.map(({ nodeId }) => nodeId)],
+        shardPositionOf(group, self.nodeId) < 0 ? [] : [...group.holders, ...group.joining.map(({ nodeId }) => nodeId)],
       ),
     );
     const peers = (this.currentView?.members ?? []).filter(({ nodeId, dataAddress }) => {
@@ -526,13 +526,13 @@ export class ShardStore implements DataPlane, DataLinkHandler {
   /** Nothing that could have to go on within a few milliseconds. */
   private get isAtRest(): boolean {
     const isBusy = this.groups?.isWaiting === true || this.leaving.isLeaving || this.memory?.isShort === true;
-    return !isBusy && !this.isSomebodyLearning;
+    return !isBusy && !this.hasLearner;
   }
 
   /** In a group that this node has a part in. */
-  private get isSomebodyLearning(): boolean {
-    const { nodeId } = this.parts.self;
-    return this.map.groups.some((group) => group.joining.length > 0 && placeOf(group, nodeId) >= 0);
+  private get hasLearner(): boolean {
+    const { nodeId } = this.deps.self;
+    return this.map.groups.some((group) => group.joining.length > 0 && shardPositionOf(group, nodeId) >= 0);
   }
 
   private tick(lateMs: number): void {
@@ -541,15 +541,15 @@ export class ShardStore implements DataPlane, DataLinkHandler {
     const isServing = served > this.servedBefore || this.router.requestsInFlight > 0;
     this.servedBefore = served;
     if (this.router.requestsInFlight > 0) this.ticks.stir();
-    this.pace?.onTick({ lateMs, isServing }, this.parts.scheduler.nowMs());
+    this.pace?.onTick({ lateMs, isServing }, this.deps.scheduler.nowMs());
     this.groups?.tick();
     // While somebody learns, a stream may break or become complete at any time, and the leader of the map waits for the news.
-    if (this.isSomebodyLearning) this.report();
+    if (this.hasLearner) this.report();
   }
 
   /** What may wait for some ticks: expiry, cleaning, what may be let go of. */
   private upkeep(): void {
-    this.meter.look(this.parts.scheduler.nowMs(), () => this.groups?.loads ?? []);
+    this.meter.look(this.deps.scheduler.nowMs(), () => this.groups?.loads ?? []);
     this.report();
     this.maybeHaveLeft();
     this.groups?.upkeep();
@@ -561,25 +561,25 @@ export class ShardStore implements DataPlane, DataLinkHandler {
 
   private report(): void {
     if (this.checkpoints?.isNamed === false) return;
-    const nowMs = this.parts.scheduler.nowMs();
+    const nowMs = this.deps.scheduler.nowMs();
     const { appliedIndex: mapIndex, mostPlaces } = this;
-    const freeBytes = freeBytesOf(this.memory, this.parts.memoryRules.maxBytes);
+    const freeBytes = freeBytesOf(this.memory, this.deps.memoryRules.maxBytes);
     this.watchRefill(nowMs);
     const refillPaused = this.refillPause.isPaused(nowMs);
     const damaged = this.groups?.damaged ?? [];
     const { loads } = this.meter;
     const packedFrom = this.groups?.packedFrom ?? 0;
     const leaving = this.leaving.isLeaving || this.checkpoints?.mustLeave === true;
-    const keepsCopy = this.leaving.isLeaving && (this.parts.disk?.persist() ?? 'off') !== 'off';
+    const keepsCopy = this.leaving.isLeaving && (this.deps.disk?.persist() ?? 'off') !== 'off';
     const { adopting = [] } = this.checkpoints ?? {};
-    const life = { leaving, keepsCopy, adopting, halting: this.halting, resumes: this.inheritance.lives };
+    const life = { leaving, keepsCopy, adopting, halting: this.halting, resumes: this.restoredImages.lives };
     const node = { mapIndex, packedFrom, freeBytes, mostPlaces, loads, refillPaused, damaged, ...life };
     this.reporter.onReport(reportOf(this.groups?.reporting ?? [], node, nowMs), nowMs);
   }
 
   private tryRaiseCap(isRefilling: boolean): boolean {
     const { memory } = this;
-    if (memory === undefined || this.parts.tryRaiseCap?.(memory.neededCapBytes, isRefilling) !== true) return false;
+    if (memory === undefined || this.deps.tryRaiseCap?.(memory.neededCapBytes, isRefilling) !== true) return false;
     memory.onCapRaised();
     return true;
   }
@@ -592,8 +592,8 @@ export class ShardStore implements DataPlane, DataLinkHandler {
     if (!replicas.some(({ lacksMemory }) => lacksMemory)) return;
     const pauseMs = this.refillPause.onLack(nowMs);
     if (pauseMs === undefined || this.tryRaiseCap(true)) return;
-    const { maxBytes } = this.parts.memoryRules;
-    this.parts.logger.warn(
+    const { maxBytes } = this.deps.memoryRules;
+    this.deps.logger.warn(
       { maxBytes, pauseMs },
       'cannot hold its part of the cluster under --max-memory: start it with more, or delete values; it tries again',
     );
@@ -621,6 +621,6 @@ export class ShardStore implements DataPlane, DataLinkHandler {
   private fail(error: unknown): void {
     this.stopped = this.hasFailed = true;
     this.ticks.stop();
-    this.parts.onFailure(asDcacheError(error));
+    this.deps.onFailure(asDcacheError(error));
   }
 }

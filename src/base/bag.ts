@@ -3,12 +3,12 @@
  * what was in it, and the tables that came after it, until everything is collected. That was a quarter of the processor time of a node
  * that forwards.
  */
-export interface Bagged {
+export interface IndexedSetItem {
   /** The bag's own; -1 while it is in none. */
   place: number;
 }
 
-export class Bag<Item extends Bagged> {
+export class IndexedSet<Item extends IndexedSetItem> {
   private readonly items: Item[] = [];
 
   get size(): number {

@@ -1,12 +1,12 @@
 /** How many times as long as usual a cluster waits for somebody who was late before. */
-export const MAX_PATIENCE = 4;
+export const MAX_TIMEOUT_FACTOR = 4;
 
 /**
  * How long a silence is borne before it is taken for a death. Where machines are busy everybody is late, and a cluster that takes each
  * delay for a death is busy with that and nothing else. So twice the longest silence that has ended well of late is borne: never less than
  * usual, which safety may rely on, and at most so many times as much. Time is in any unit.
  */
-export class Patience {
+export class AdaptiveTimeout {
   private readonly usual: number;
   private readonly most: number;
   private readonly span: number;

@@ -34,10 +34,10 @@ export async function askCluster<T>(
       told = error;
     }
   }
-  throw told ?? nobodyAnswers(addresses);
+  throw told ?? noNodeAnswers(addresses);
 }
 
-export function nobodyAnswers(addresses: readonly string[]): DcacheError {
+export function noNodeAnswers(addresses: readonly string[]): DcacheError {
   return new DcacheError(
     'UNREACHABLE',
     `nobody answers at ${addresses.join(', ')}${portHint(addresses)}; start a cluster with \`dcache cluster start\`, or name another one with --endpoints`,

@@ -37,7 +37,7 @@ export interface CertificateRequest {
 
 const ALGORITHM = { name: 'ECDSA', namedCurve: 'P-256', hash: 'SHA-256' } as const;
 
-export async function newAuthority(name: string, { from, to }: Validity): Promise<CertificateAndKey> {
+export async function newCertificateAuthority(name: string, { from, to }: Validity): Promise<CertificateAndKey> {
   const keys = await newKeys();
   const certificate = await X509CertificateGenerator.createSelfSigned({
     serialNumber: newSerial(),

@@ -9,10 +9,10 @@ import { dialerOfEnvironment } from './credentials.js';
 import { DcacheError } from '../base/errors.js';
 import type { Mode } from '../base/ids.js';
 import type { Code } from '../cluster/code-layout.js';
-import { place } from '../cluster/default-layout.js';
+import { defaultNode } from '../cluster/default-layout.js';
 import { resolveConfig } from '../node/config.js';
 import { basePortFlag, nextSteps, type StartedCluster } from './next-steps.js';
-import { roomForLines } from './output.js';
+import { stdoutDrained } from './output.js';
 import { programName } from './program.js';
 import { startCommand } from './start-command.js';
 import { statusTable } from './status-table.js';
@@ -55,7 +55,7 @@ export async function runLocalCluster(options: LocalClusterOptions): Promise<str
       shutdown.add(node);
     }
     report = await untilServing(running, shape.basePort);
-    say(statusTable(report, roomForLines()));
+    say(statusTable(report, stdoutDrained()));
     say(nextSteps(describeStarted(report, running, shape), programName(), process.env));
   } catch (error) {
     if (!shutdown.isRequested) {
@@ -130,7 +130,7 @@ function startNodeProcess(
   shape: Shape,
   { dataDir, logLevel, say }: LocalClusterOptions,
 ): SupervisedNode {
-  const { nodeId } = place(number);
+  const { nodeId } = defaultNode(number);
   const folder = join(dataDir, shape.mode, nodeId);
   const flags = [...shapeFlags(shape), '--id', nodeId, '--data-dir', folder, '--log-level', logLevel];
   return new SupervisedNode(nodeId, folder, flags, () => say(`${nodeId} has left, and is started again`));
@@ -180,7 +180,7 @@ function isServing({ up, nodes }: ClusterReport, running: readonly SupervisedNod
 async function askFirst(basePort: number): Promise<ClusterReport | undefined> {
   const dialer = dialerOfEnvironment();
   try {
-    return await fetchClusterReport(place(1, basePort).clientListen, 1_000, dialer);
+    return await fetchClusterReport(defaultNode(1, basePort).clientListen, 1_000, dialer);
   } catch (error) {
     if (error instanceof DcacheError) return undefined; // not up yet
     throw error;

@@ -6,7 +6,7 @@ import { openLogger } from '../system/logger.js';
 import type { DcacheError } from '../base/errors.js';
 import type { NodeOptions } from '../node/node-options.js';
 
-export interface NodeVoice {
+export interface NodeReporter {
   say(line: string): void;
   /** Why the node could not start, or has ended. */
   complain(failure: DcacheError): void;
@@ -15,10 +15,10 @@ export interface NodeVoice {
 }
 
 /** Undefined where the log is not asked for as JSON. */
-export async function jsonVoice({
+export async function jsonReporter({
   id,
   logFormat,
-}: Pick<NodeOptions, 'id' | 'logFormat'>): Promise<NodeVoice | undefined> {
+}: Pick<NodeOptions, 'id' | 'logFormat'>): Promise<NodeReporter | undefined> {
   if (logFormat !== 'json') return undefined;
   const { logger, close } = await openLogger({ level: 'info', format: 'json', fields: { node: id } });
   return {

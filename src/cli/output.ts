@@ -15,7 +15,7 @@ export function watchOutput(): void {
 }
 
 /** Whether whoever read stdout is gone, as `head` when it has its lines. What is only shown may end then; what changes something goes on. */
-export function nobodyReads(): boolean {
+export function isStdoutClosed(): boolean {
   return failure !== undefined;
 }
 
@@ -28,7 +28,7 @@ export async function outputWritten(): Promise<void> {
 }
 
 /** Characters of a line where a person reads it; programs get all. */
-export function roomForLines(): number {
+export function stdoutDrained(): number {
   return process.stdout.isTTY && process.stdout.columns > 0 ? process.stdout.columns : Infinity;
 }
 

@@ -1,6 +1,6 @@
 /** Which port of a node somebody has named instead of the one for clients. */
 import { parseAddress } from '../base/address.js';
-import { MAX_PLACES, place } from '../cluster/default-layout.js';
+import { MAX_DEFAULT_NODES, defaultNode } from '../cluster/default-layout.js';
 
 const KINDS = {
   controlListen: 'for other nodes',
@@ -15,8 +15,8 @@ const KINDS = {
 export function portHint(addresses: readonly string[]): string {
   for (const address of addresses) {
     const port = parseAddress(address)?.port;
-    for (let number = 1; number <= MAX_PLACES; number++) {
-      const ports = place(number);
+    for (let number = 1; number <= MAX_DEFAULT_NODES; number++) {
+      const ports = defaultNode(number);
       for (const [kind, purpose] of Object.entries(KINDS)) {
         if (parseAddress(ports[kind as keyof typeof KINDS])?.port !== port) continue;
         return `. Port ${port} is ${purpose}; commands take ${parseAddress(ports.clientListen)?.port}`;

@@ -6,7 +6,7 @@
 import { fetchClusterReport } from '../grpc/cluster-client.js';
 import type { ClusterReport, NodeReport } from '../reports/cluster-report.js';
 import { DcacheError, UnsafeAddress } from '../base/errors.js';
-import { nobodyAnswers } from './ask-cluster.js';
+import { noNodeAnswers } from './ask-cluster.js';
 import { parseDuration, splitEndpoints, type Connection } from './base-command.js';
 import { dialerOf } from './credentials.js';
 
@@ -64,7 +64,7 @@ export class ReportSource {
       }
     }
     best ??= await this.askAll();
-    if (best === undefined) throw this.unsafe ?? nobodyAnswers(this.addresses);
+    if (best === undefined) throw this.unsafe ?? noNodeAnswers(this.addresses);
     best = (await this.byLeader(best.report)) ?? best;
     const told = best.report.nodes.map(({ clientAddress }) => clientAddress).filter((address) => address !== '');
     this.addresses = [...new Set([best.address, ...this.addresses, ...told])];

@@ -6,7 +6,7 @@
 import { restartNode } from '../grpc/cluster-client.js';
 import type { Dialer } from '../security/dialer.js';
 import { asDcacheError, DcacheError } from '../base/errors.js';
-import { isBack, wayBack } from '../cluster/redundancy.js';
+import { isBack, rejoinProgress } from '../cluster/redundancy.js';
 import type { ClusterReport, NodeReport } from '../reports/cluster-report.js';
 import { serviceStateOf } from '../reports/status/cluster-state.js';
 import { summary } from '../reports/status/sentences.js';
@@ -30,7 +30,7 @@ export type RestartEvent =
   | { readonly event: 'returning'; readonly node: string; readonly done: number; readonly total: number }
   | { readonly event: 'back'; readonly node: string; readonly elapsedMs: number };
 
-export interface RestartParts {
+export interface RestartDeps {
   /** Asks whoever answers. Rejects with a DcacheError. */
   readonly fetchReport: () => Promise<ClusterReport>;
   /** To the nodes that are to restart. */
@@ -53,7 +53,7 @@ export function restartOrder({ nodes }: ClusterReport, asked: readonly string[])
 }
 
 /** Rejects with NOT_ENOUGH_NODES when the cluster could not bear the absence, or when the node does not come back in time. */
-export async function restartOne(nodeId: string, { fetchReport, dialer, tell, waitMs }: RestartParts): Promise<void> {
+export async function restartOne(nodeId: string, { fetchReport, dialer, tell, waitMs }: RestartDeps): Promise<void> {
   const startedAtMs = performance.now();
   const elapsedMs = (): number => Math.round(performance.now() - startedAtMs);
   const look = (): Promise<ClusterReport | undefined> => unlessUnreachable(fetchReport());
@@ -61,7 +61,7 @@ export async function restartOne(nodeId: string, { fetchReport, dialer, tell, wa
     if (elapsedMs() > waitMs) throw new DcacheError('NOT_ENOUGH_NODES', `${what} after ${Math.round(waitMs / 1000)} s`);
   };
 
-  const { node: before, report: seen } = await untilBearable(nodeId, look, tell, check);
+  const { node: before, report: seen } = await untilTolerable(nodeId, look, tell, check);
   if (before.supervised) {
     await restartNode(before.clientAddress, nodeId, ASK_TIMEOUT_MS, dialer).catch((error: unknown) => {
       // It may have left before its answer did, which will be seen.
@@ -79,7 +79,7 @@ export async function restartOne(nodeId: string, { fetchReport, dialer, tell, wa
     const node = report?.nodes.find((other) => other.nodeId === nodeId);
     check(hasLeft ? `${nodeId} is not back in sync` : `${nodeId} has not been restarted`);
     if (report === undefined || node === undefined) continue;
-    const isNewLife = node.up && !isSameLife(before, node);
+    const isNewLife = node.up && !isSameIncarnation(before, node);
     if (!hasLeft && (!node.up || isNewLife)) {
       hasLeft = true;
       tell({ event: 'left', node: nodeId, elapsedMs: elapsedMs() });
@@ -87,7 +87,7 @@ export async function restartOne(nodeId: string, { fetchReport, dialer, tell, wa
     if (!isNewLife) continue;
     // Others go on meanwhile: what they had when it came back is enough.
     index ??= Math.max(...report.nodes.map(({ applied }) => applied));
-    const { done, total } = wayBack(report, node, index);
+    const { done, total } = rejoinProgress(report, node, index);
     if (done !== lastDone) tell({ event: 'returning', node: nodeId, done, total });
     lastDone = done;
     if (isBack(report, node, index) && report.nodes.every((other) => isBack(report, other))) break;
@@ -95,7 +95,7 @@ export async function restartOne(nodeId: string, { fetchReport, dialer, tell, wa
   tell({ event: 'back', node: nodeId, elapsedMs: elapsedMs() });
 }
 
-async function untilBearable(
+async function untilTolerable(
   nodeId: string,
   look: () => Promise<ClusterReport | undefined>,
   tell: (event: RestartEvent) => void,
@@ -125,7 +125,7 @@ async function untilBearable(
   }
 }
 
-function isSameLife(before: NodeReport, { pid, uptimeMs, ecc }: NodeReport): boolean {
+function isSameIncarnation(before: NodeReport, { pid, uptimeMs, ecc }: NodeReport): boolean {
   if (!before.up) return false;
   if (ecc !== undefined && before.ecc !== undefined) return ecc.incarnation === before.ecc.incarnation;
   return pid === before.pid && uptimeMs >= before.uptimeMs;

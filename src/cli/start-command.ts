@@ -2,7 +2,7 @@
 import { existsSync, readFileSync, readlinkSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
 import { isMode } from '../base/ids.js';
-import { defaultDataFolder, place, placeOf } from '../cluster/default-layout.js';
+import { defaultDataFolder, defaultNode, nodeNumberOf } from '../cluster/default-layout.js';
 import type { ClusterReport, NodeReport } from '../reports/cluster-report.js';
 import * as anywhere from '../reports/status/start-command.js';
 import { quoted } from '../base/shell-words.js';
@@ -28,7 +28,7 @@ export function joinCommand(nodeId: string, report: Pick<ClusterReport, 'nodes'>
 function neighbourFolder(nodeId: string, nodes: readonly NodeReport[]): string | undefined {
   if (process.platform !== 'linux') return undefined;
   const neighbours = nodes.filter(
-    (node) => node.up && place(placeOf(node.nodeId) ?? 1).clientListen === node.clientAddress,
+    (node) => node.up && defaultNode(nodeNumberOf(node.nodeId) ?? 1).clientListen === node.clientAddress,
   );
   const folders = neighbours.flatMap((node) => folderOf(node) ?? []);
   return folders.map((folder) => join(dirname(folder), nodeId)).find(existsSync);

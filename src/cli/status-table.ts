@@ -6,7 +6,7 @@ import {
   memoryLimitSentence,
   MORE_DISK,
   recoveryLines,
-  diskTroubles,
+  diskProblems,
   savingSentence,
   summary,
   TAKE_NOTE,
@@ -40,7 +40,7 @@ const FIRST = ['node', 'role', 'keys', 'bytes', 'resident', 'uptime', 'pid', 'cl
 export function statusTable(report: ClusterReport, room = Infinity): string {
   const { nodes, map } = report;
   const table = map === undefined ? fittingTable(COLUMNS, nodes.map(row), FIRST, room) : eccTable(nodes, map, room);
-  const disks = diskTroubles(report).map((lack) => `${lack}; ${MORE_DISK}`);
+  const disks = diskProblems(report).map((lack) => `${lack}; ${MORE_DISK}`);
   const lines = [...obstacles(report), ...recoveryLines(nodes), ...waitingPlaces(report), ...disks];
   const undone = undoneSentence(report);
   if (undone !== undefined) lines.push(`${undone}; ${TAKE_NOTE}`);

@@ -60,7 +60,7 @@ export class ClientChannels {
   private readonly listeners = new Set<Listener>();
   private isReturning = false;
   /** Questions of the program that are not answered. */
-  private underWay = 0;
+  private inProgress = 0;
   private isClosed = false;
 
   constructor(endpoints: readonly string[], dialer: Dialer, timeoutMs: number) {
@@ -86,7 +86,7 @@ export class ClientChannels {
         this.listening.delete(number);
         await this.link?.ask({ type: 'unlisten', number });
       }
-      if (this.listeners.size === 0 && this.underWay === 0) this.link?.close();
+      if (this.listeners.size === 0 && this.inProgress === 0) this.link?.close();
     };
   }
 
@@ -112,9 +112,9 @@ export class ClientChannels {
       if (this.isClosed) throw new DcacheError('SHUTTING_DOWN', 'the client is closed; make a new one');
       const link = this.standing();
       const hadStood = link.hasStood;
-      this.underWay++;
+      this.inProgress++;
       const answer = await work(link);
-      this.underWay--;
+      this.inProgress--;
       if (answer?.failure !== undefined) throw answer.failure;
       if (answer !== undefined) return answer;
       if (hadStood || link.hasStood) {

@@ -70,11 +70,11 @@ export class GetOrSet<V> {
   run(wanted: Wanted<V>): Promise<V> {
     const { key, call } = wanted;
     if (call.signal?.aborted === true) {
-      return Promise.reject(abortError({ request: { type: 'get', key }, exposed: false }));
+      return Promise.reject(abortError({ request: { type: 'get', key }, mayHaveApplied: false }));
     }
-    const underWay = this.computations.get(toLatin1(key))?.at(-1);
-    const mayWait = underWay !== undefined && !underWay.isGivenUp;
-    return mayWait ? this.waitFor(underWay, wanted) : this.begin(wanted);
+    const inProgress = this.computations.get(toLatin1(key))?.at(-1);
+    const mayWait = inProgress !== undefined && !inProgress.isGivenUp;
+    return mayWait ? this.waitFor(inProgress, wanted) : this.begin(wanted);
   }
 
   /** This client is about to do `request`. One that only adds a value is none to a computation, which finds that value instead of storing its own. */

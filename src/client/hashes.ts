@@ -13,7 +13,7 @@ import { scanEntries, type ScanItem, type ScanOptions } from './scan.js';
 export type ItemOrHash = ScanItem<Buffer, Buffer> & { readonly fields?: readonly Field[]; readonly of?: Collection };
 
 /** The largest field, with its name, that a hash under this key can be given. */
-export function mostFieldBytes(key: Uint8Array): number {
+export function maxFieldBytes(key: Uint8Array): number {
   return LIMITS.maxTransactionBytes - 3 * key.length - 1024;
 }
 

@@ -13,11 +13,11 @@ export interface Touch {
   readonly isWrite: boolean;
 }
 
-export function placeOf(request: KvRequest): number {
+export function slotBucketOf(request: KvRequest): number {
   return 'key' in request && request.type !== 'transaction' ? slotOf(request.key) & (PLACES - 1) : ANY;
 }
 
-export class KeysUnderWay {
+export class InFlightKeys {
   /** By place. */
   private readonly requests = new Int32Array(ALL + 1);
   private readonly writes = new Int32Array(ALL + 1);

@@ -3,7 +3,7 @@
  *
  * Requests that touch the same key keep their order: as long as one of them is under way, the others go the same way, or wait for it.
  */
-import type { AskingLink, LinkEnd } from '../links/forwarding/asking-link.js';
+import type { RpcClient, LinkEnd } from '../links/forwarding/asking-link.js';
 import { dialClientLink } from '../links/forwarding/client-link.js';
 import { isSmall } from '../links/forwarding/kv-frames.js';
 import type { ClusterBond } from '../grpc/cluster-bond.js';
@@ -14,7 +14,7 @@ import type { Dialer } from '../security/dialer.js';
 import type { DcacheError } from '../base/errors.js';
 import type { Topology } from '../service/topology.js';
 import { type Caller, isWrite, type KvReply, type KvRequest, requestBytes } from '../store/requests.js';
-import { KeysUnderWay, placeOf, type Touch } from './keys-under-way.js';
+import { InFlightKeys, slotBucketOf, type Touch } from './keys-under-way.js';
 
 /** A link cannot make a program wait for its node: what is beyond these goes by the Session, which can. */
 const MOST_BY_LINK = 1_024;
@@ -44,13 +44,13 @@ export class NodeClient {
   private readonly session: SessionClient;
   private readonly bond: ClusterBond;
   private readonly dialer: Dialer;
-  private link: AskingLink | undefined;
+  private link: RpcClient | undefined;
   /** By the clock that goes on while a machine sleeps. */
   private linkUsedAt = 0;
   /** To go by the Session, in their order, when the link has answered what they must not overtake. */
   private held: Asked[] = [];
-  private readonly byLink = new KeysUnderWay();
-  private readonly bySession = new KeysUnderWay();
+  private readonly byLink = new InFlightKeys();
+  private readonly bySession = new InFlightKeys();
   /** Of requests under way there. */
   private linkBytes = 0;
   /** At which something was asked without a link: how many, the first and the last. */
@@ -68,7 +68,7 @@ export class NodeClient {
 
   /** Requests without an answer. */
   get pending(): number {
-    return this.session.pending + this.held.length + (this.link?.underWay ?? 0);
+    return this.session.pending + this.held.length + (this.link?.inProgress ?? 0);
   }
 
   /** Whether a request would leave at once. */
@@ -103,7 +103,7 @@ export class NodeClient {
     reject: (error: DcacheError) => void,
   ): void {
     const startedAtMs = nowMs();
-    const place = placeOf(request);
+    const place = slotBucketOf(request);
     const asked = { request, timeoutMs, startedAtMs, signal, resolve, reject, place, isWrite: isWrite(request) };
     if (this.held.length > 0) return void this.held.push(asked);
     const link = this.usableLink(startedAtMs);
@@ -112,24 +112,24 @@ export class NodeClient {
       return this.askBySession(asked);
     }
     const isFit = signal === undefined && isSmall(request) && !this.bySession.meets(asked);
-    const hasRoom = link.underWay < MOST_BY_LINK && this.linkBytes < MOST_LINK_BYTES;
-    if (isFit && hasRoom) this.askByLink(link, asked);
-    else if (link.underWay === 0 || !this.byLink.meets(asked)) this.askBySession(asked);
+    const hasSpace = link.inProgress < MOST_BY_LINK && this.linkBytes < MOST_LINK_BYTES;
+    if (isFit && hasSpace) this.askByLink(link, asked);
+    else if (link.inProgress === 0 || !this.byLink.meets(asked)) this.askBySession(asked);
     else this.held.push(asked);
   }
 
   /** Undefined as well when it is in doubt. */
-  private usableLink(atMs: number): AskingLink | undefined {
+  private usableLink(atMs: number): RpcClient | undefined {
     const { link } = this;
     if (link?.isReady !== true) return undefined;
-    if (link.underWay > 0) return link;
+    if (link.inProgress > 0) return link;
     if (atMs - link.lastUsedMs < UNUSED_MS && Math.abs(Date.now() - this.linkUsedAt) < UNUSED_MS) return link;
     this.link = undefined;
     link.close();
     return undefined;
   }
 
-  private askByLink(link: AskingLink, asked: Asked): void {
+  private askByLink(link: RpcClient, asked: Asked): void {
     const bytes = requestBytes(asked.request);
     this.linkBytes += bytes;
     this.byLink.count(asked, 1);
@@ -150,7 +150,7 @@ export class NodeClient {
   private askBySession(asked: Asked): void {
     const { request, timeoutMs, startedAtMs, signal, resolve, reject } = asked;
     const leftMs = Math.ceil(timeoutMs - (nowMs() - startedAtMs));
-    if (leftMs < 1) return reject(timeoutError({ request, exposed: false }, this.address, timeoutMs));
+    if (leftMs < 1) return reject(timeoutError({ request, mayHaveApplied: false }, this.address, timeoutMs));
     const onReply = (reply: KvReply): void => {
       this.bySession.count(asked, -1);
       resolve(reply);
@@ -166,14 +166,14 @@ export class NodeClient {
     this.linkBytes -= bytes;
     this.byLink.count(asked, -1);
     this.pauseMs = FIRST_PAUSE_MS;
-    if ((this.link?.underWay ?? 0) > 0) return;
+    if ((this.link?.inProgress ?? 0) > 0) return;
     this.linkUsedAt = Date.now();
     // In a turn of its own: of several that fail together, the others come first.
     if (this.held.length > 0) queueMicrotask(() => this.release());
   }
 
   private release(): void {
-    if ((this.link?.underWay ?? 0) > 0) return;
+    if ((this.link?.inProgress ?? 0) > 0) return;
     const { held } = this;
     this.held = [];
     for (const asked of held) this.askBySession(asked);
@@ -199,7 +199,7 @@ export class NodeClient {
     if (link !== undefined) this.closeWhenUnused(link);
   }
 
-  private closeWhenUnused(link: AskingLink): void {
+  private closeWhenUnused(link: RpcClient): void {
     setTimeout(() => {
       if (this.link !== link) return;
       if (nowMs() - link.lastUsedMs < UNUSED_MS) return this.closeWhenUnused(link);
@@ -208,7 +208,7 @@ export class NodeClient {
     }, UNUSED_MS).unref();
   }
 
-  private onLinkOver(link: AskingLink | undefined, { type }: LinkEnd): void {
+  private onLinkOver(link: RpcClient | undefined, { type }: LinkEnd): void {
     if (this.link === link) this.link = undefined;
     if (type === 'ended') return;
     this.pausedUntilMs = Math.max(this.pausedUntilMs, nowMs() + this.pauseMs);

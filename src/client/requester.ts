@@ -38,7 +38,7 @@ export class Requester {
   /** Told of each request before it is sent. What it returns is called when the request is over. */
   onRequest: (request: KvRequest) => (() => void) | undefined = () => undefined;
   private readonly order = new KeyOrder();
-  private underWay = 0;
+  private inProgress = 0;
   private closing: Promise<void> | undefined;
   private onIdle: () => void = () => undefined;
 
@@ -66,7 +66,7 @@ export class Requester {
     return new Promise((resolve, reject) => {
       const timeoutMs = this.check(request, call);
       const { signal } = call;
-      if (signal?.aborted === true) throw abortError({ request, exposed: false });
+      if (signal?.aborted === true) throw abortError({ request, mayHaveApplied: false });
       const startedAtMs = nowMs();
       const onReply = (reply: KvReply): void => {
         onOver?.();
@@ -80,7 +80,7 @@ export class Requester {
         reject(error);
       };
       const onOver = this.onRequest(request);
-      this.underWay++;
+      this.inProgress++;
       if (this.order.mustEnter(request)) {
         this.sendInTurn({ request, timeoutMs, startedAtMs, signal }).then(onReply, onFailed);
         return;
@@ -100,12 +100,12 @@ export class Requester {
   }
 
   private async drain(): Promise<void> {
-    if (this.underWay > 0) await new Promise<void>((resolve) => (this.onIdle = resolve));
+    if (this.inProgress > 0) await new Promise<void>((resolve) => (this.onIdle = resolve));
     this.connections.close();
   }
 
   private onOver(): void {
-    if (--this.underWay === 0) this.onIdle();
+    if (--this.inProgress === 0) this.onIdle();
   }
 
   /** For a write that others to its key have to wait for, or that has to wait for one. */
@@ -113,7 +113,7 @@ export class Requester {
     const { request, timeoutMs, signal } = work;
     const leave = await this.order.enter(request, timeoutMs, signal);
     if (leave === undefined) {
-      if (signal?.aborted === true) throw abortError({ request, exposed: false });
+      if (signal?.aborted === true) throw abortError({ request, mayHaveApplied: false });
       const message = `not sent within ${timeoutMs} ms: earlier writes of this client to the same key are not over`;
       throw new DcacheError('OVERLOADED', message);
     }

@@ -12,8 +12,8 @@
  * A majority that has lost its disks together founds a new cluster; that is the loss which raft mode allows (docs/raft.md).
  */
 import type { RaftId } from '../base/ids.js';
-import type { Founder, Speaker } from './speaker.js';
-import { refuseSpeaker, type SpeakerRefusal } from './speaker.js';
+import type { Founder, NodeIdentity } from './speaker.js';
+import { refusePeer, type PeerRefusal } from './speaker.js';
 import { majorityOf } from './view.js';
 
 export type Admission =
@@ -21,17 +21,17 @@ export type Admission =
   /** Addresses to ask, in order. */
   | { readonly type: 'join'; readonly via: readonly string[] }
   | { readonly type: 'wait'; readonly up: number; readonly needed: number; readonly missing: readonly string[] }
-  | { readonly type: 'refused'; readonly refusal: SpeakerRefusal };
+  | { readonly type: 'refused'; readonly refusal: PeerRefusal };
 
 export interface PeerAnswer {
   /** The control address that was asked. */
   readonly address: string;
-  readonly speaker: Speaker;
+  readonly speaker: NodeIdentity;
 }
 
 /** @param founders the first members, the same list on all of them; need not contain `self` (a node that is added). */
 export function decideAdmission(
-  self: Speaker,
+  self: NodeIdentity,
   founders: readonly Founder[],
   answers: readonly PeerAnswer[],
 ): Admission {
@@ -41,7 +41,7 @@ export function decideAdmission(
       const message = `a node called ${self.nodeId} runs at ${address} already: stop it, or give this one another --id`;
       return { type: 'refused', refusal: { code: 'NODE_ID_IN_USE', message } };
     }
-    const refusal = refuseSpeaker(self, speaker);
+    const refusal = refusePeer(self, speaker);
     if (refusal !== undefined) return { type: 'refused', refusal };
   }
   const members = others.filter(({ speaker }) => speaker.clusterId !== '');

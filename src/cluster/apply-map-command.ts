@@ -17,7 +17,7 @@ import {
   type JoiningMember,
   type LossNotice,
   neededMembers,
-  placeOf,
+  shardPositionOf,
   primaryOf,
   sameMember,
 } from './cluster-map.js';
@@ -200,7 +200,7 @@ function beginMove(group: Group, command: CommandOf<'begin-move'>, k: number, ra
   if (isOfAnotherEpoch) return group;
   const isNoPlace = position >= group.holders.length;
   if (isNoPlace) return group;
-  const hasAPlace = placeOf(group, member.nodeId) >= 0;
+  const hasAPlace = shardPositionOf(group, member.nodeId) >= 0;
   if (hasAPlace) return group;
   const isIncomplete = group.inSync.length < group.holders.length || group.joining.length > 0;
   if (isIncomplete) return group;
@@ -245,7 +245,7 @@ function learnerOf(
 
 /** The positions whose primaries must declare a learner complete: its own at a data position, all at a parity position. */
 export function positionsToDeclare(group: Group, k: number, learner: GroupMember): readonly number[] {
-  const position = placeOf(group, learner.nodeId);
+  const position = shardPositionOf(group, learner.nodeId);
   return position < k ? [position] : Array.from({ length: k }, (_, each) => each);
 }
 
@@ -432,7 +432,7 @@ function assertGroup(group: Group, k: number): void {
     'who is in sync is a holder',
   );
   assert(
-    joining.every(({ nodeId }) => placeOf(group, nodeId) >= 0),
+    joining.every(({ nodeId }) => shardPositionOf(group, nodeId) >= 0),
     'who joins has a place, or takes one',
   );
   const moves = joining.filter(({ takes }) => takes !== undefined);

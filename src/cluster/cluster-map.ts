@@ -103,7 +103,7 @@ export function departedMembers(group: Group): readonly GroupMember[] {
 }
 
 /** The position that the node holds, or learns for as a newcomer; -1: it has no part in the group. */
-export function placeOf({ holders, joining }: Pick<Group, 'holders' | 'joining'>, nodeId: NodeId): number {
+export function shardPositionOf({ holders, joining }: Pick<Group, 'holders' | 'joining'>, nodeId: NodeId): number {
   const held = holders.indexOf(nodeId);
   return held >= 0 ? held : (joining.find((learner) => learner.nodeId === nodeId)?.takes ?? -1);
 }
@@ -123,7 +123,7 @@ export function primaryOf(group: Group, position: number): GroupMember | undefin
 /** For a data position its own partition is learnt, for a parity position all of them. */
 export function learnersOf(group: Group, k: number, position: number): readonly JoiningMember[] {
   return group.joining.filter(({ nodeId }) => {
-    const place = placeOf(group, nodeId);
+    const place = shardPositionOf(group, nodeId);
     return place === position || place >= k;
   });
 }

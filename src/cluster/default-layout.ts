@@ -15,14 +15,14 @@ const SENTINEL = 600;
 /** The port for clients of n1 is the one behind it. Another cluster on the machine begins elsewhere (`--base-port`). */
 export const BASE_PORT = 7100;
 /** Places of the default layout; ports of the next kind begin behind them. */
-export const MAX_PLACES = 63;
+export const MAX_DEFAULT_NODES = 63;
 /** How a cluster keeps its values when nobody says. */
 export const DEFAULT_MODE: Mode = 'ecc';
 export const DEFAULT_NODES: Readonly<Record<Mode, number>> = { raft: 3, ecc: 5 };
 /** Places where there may be a node when nobody says how many there are. */
-export const DEFAULT_PLACES = Math.max(...Object.values(DEFAULT_NODES));
+export const DEFAULT_ENDPOINT_COUNT = Math.max(...Object.values(DEFAULT_NODES));
 
-export interface Place {
+export interface DefaultNode {
   readonly nodeId: NodeId;
   readonly clientListen: string;
   readonly controlListen: string;
@@ -34,8 +34,8 @@ export interface Place {
   readonly sentinelListen: string;
 }
 
-/** @param number 1..MAX_PLACES */
-export function place(number: number, basePort = BASE_PORT): Place {
+/** @param number 1..MAX_DEFAULT_NODES */
+export function defaultNode(number: number, basePort = BASE_PORT): DefaultNode {
   const at = (kind: number): string => `${HOST}:${basePort + kind + number}`;
   return {
     nodeId: `n${number}` as NodeId,
@@ -51,28 +51,28 @@ export function place(number: number, basePort = BASE_PORT): Place {
 
 /** Where the ports of its cluster begin, if the node is in the place of its name; else undefined. */
 export function basePortOf(nodeId: string, clientAddress: string): number | undefined {
-  const number = placeOf(nodeId);
+  const number = nodeNumberOf(nodeId);
   const port = Number(/:(\d+)$/.exec(clientAddress)?.[1]);
-  if (number === undefined || place(number, port - number).clientListen !== clientAddress) return undefined;
+  if (number === undefined || defaultNode(number, port - number).clientListen !== clientAddress) return undefined;
   return port - number;
 }
 
 /** The place whose node id this is, if it is one of the default layout. */
-export function placeOf(nodeId: string): number | undefined {
+export function nodeNumberOf(nodeId: string): number | undefined {
   const number = /^n([1-9][0-9]?)$/.exec(nodeId)?.[1];
-  return number !== undefined && Number(number) <= MAX_PLACES ? Number(number) : undefined;
+  return number !== undefined && Number(number) <= MAX_DEFAULT_NODES ? Number(number) : undefined;
 }
 
 export function defaultFounders(nodes: number, basePort = BASE_PORT): readonly Founder[] {
   return Array.from({ length: nodes }, (_, i) => {
-    const { nodeId, controlListen } = place(i + 1, basePort);
+    const { nodeId, controlListen } = defaultNode(i + 1, basePort);
     return { nodeId, controlAddress: controlListen };
   });
 }
 
 /** Where a client looks for a cluster when nobody tells it: one of either mode. */
 export function defaultEndpoints(basePort = BASE_PORT): readonly string[] {
-  return Array.from({ length: DEFAULT_PLACES }, (_, i) => place(i + 1, basePort).clientListen);
+  return Array.from({ length: DEFAULT_ENDPOINT_COUNT }, (_, i) => defaultNode(i + 1, basePort).clientListen);
 }
 
 /** Holds the data folders of the nodes of a cluster. */

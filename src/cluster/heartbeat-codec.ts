@@ -20,7 +20,7 @@ import {
   writeMember,
   writeNodeId,
 } from './field-codec.js';
-import type { GroupEpoch, GroupTrouble, Heartbeat, HeartbeatReply } from './heartbeat.js';
+import type { GroupEpoch, UnavailableGroup, Heartbeat, HeartbeatReply } from './heartbeat.js';
 import type { Declaration } from './map-commands.js';
 
 const FORMAT = 1;
@@ -84,7 +84,7 @@ export function encodeHeartbeatReply(reply: HeartbeatReply): Uint8Array<ArrayBuf
   const writer = new ByteWriter().uint8(FORMAT).varint(reply.incarnation).varint(reply.sequence);
   writer.varint(reply.exceptGroups.length > 0 ? 0 : reply.leaseMs).varint(reply.mapIndex);
   writeEpochs(writer, reply.letGo);
-  writeList(writer, reply.troubles, (trouble) => writeTrouble(writer, trouble));
+  writeList(writer, reply.troubles, (trouble) => writeUnavailableGroup(writer, trouble));
   writeEpochs(writer, reply.handOver);
   return writer
     .uint8(reply.leaveRefused ? 1 : 0)
@@ -103,7 +103,7 @@ export function decodeHeartbeatReply(bytes: Uint8Array): HeartbeatReply {
     exceptGroups: [],
     mapIndex: reader.varint(),
     letGo: readEpochs(reader),
-    troubles: readList(reader, () => readTrouble(reader)),
+    troubles: readList(reader, () => readUnavailableGroup(reader)),
     handOver: readEpochs(reader),
     leaveRefused: readFlag(reader, 'leaveRefused'),
     term: reader.varint(),
@@ -112,13 +112,13 @@ export function decodeHeartbeatReply(bytes: Uint8Array): HeartbeatReply {
   return reply;
 }
 
-function writeTrouble(writer: ByteWriter, { group, epoch, over, silent, isLost }: GroupTrouble): void {
+function writeUnavailableGroup(writer: ByteWriter, { group, epoch, over, silent, isLost }: UnavailableGroup): void {
   writer.varint(group).varint(epoch);
   for (const list of [over, silent]) writeList(writer, list, (nodeId) => writeNodeId(writer, nodeId));
   writer.uint8(isLost ? 1 : 0);
 }
 
-function readTrouble(reader: ByteReader): GroupTrouble {
+function readUnavailableGroup(reader: ByteReader): UnavailableGroup {
   return {
     group: reader.varint(),
     epoch: reader.varint(),

@@ -12,7 +12,7 @@ export interface GroupEpoch {
 }
 
 /** A group of which fewer members are up than it needs (loss-plan.ts): part of it cannot be served, whatever the map says. */
-export interface GroupTrouble extends GroupEpoch {
+export interface UnavailableGroup extends GroupEpoch {
   /** In-sync members that cannot return. */
   readonly over: readonly NodeId[];
   /** In-sync members that are not up and may return. */
@@ -22,7 +22,7 @@ export interface GroupTrouble extends GroupEpoch {
 }
 
 /** What a place costs its holder (actors/ecc/load-meter.ts). */
-export interface PlaceLoad {
+export interface PositionLoad {
   readonly group: number;
   /** Memory that it takes. */
   readonly bytes: number;
@@ -31,7 +31,7 @@ export interface PlaceLoad {
 }
 
 /** An earlier life of a node, of which all that it held of a group has been read from the disk. */
-export interface SavedLife {
+export interface SavedIncarnation {
   readonly group: number;
   readonly incarnation: number;
   /** From a journal; else from what that life wrote when it was stopped. */
@@ -70,7 +70,7 @@ export interface DataReport {
   readonly freeBytes: number;
   /** Places in groups that it has room for under its memory cap, those that it holds included. */
   readonly mostPlaces: number;
-  readonly loads: readonly PlaceLoad[];
+  readonly loads: readonly PositionLoad[];
   /** The node is about to stop: to be taken out of its groups, one after the other, and not to be taken in again. */
   readonly leaving: boolean;
   /** The node is leaving in order to shut down, and will write its values to disk (I35). */
@@ -82,7 +82,7 @@ export interface DataReport {
   /** It takes no more requests and is about to end, in sync or not. */
   readonly halting: boolean;
   /** Lives that it could go on with (resume-plan.ts). Told from its first heartbeat on. */
-  readonly resumes: readonly SavedLife[];
+  readonly resumes: readonly SavedIncarnation[];
   /** Its memory could not hold its part of a group: not to be taken in as a learner for a while. */
   readonly refillPaused: boolean;
   /** Groups of which this node leads something that nobody who is in sync can decode, though no member is gone. */
@@ -143,7 +143,7 @@ export interface HeartbeatReply {
   /** The node is leaving, and need not wait for others, who leave as well. */
   readonly leaveRefused: boolean;
   /** All groups of the cluster that are in trouble. */
-  readonly troubles: readonly GroupTrouble[];
+  readonly troubles: readonly UnavailableGroup[];
 }
 
 /** Whether no change of the map can be due for what it says. */

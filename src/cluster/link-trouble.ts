@@ -26,7 +26,7 @@ export type LinkVictim =
 export function linkVictim(map: ClusterMap, group: Group, observed: Observations): LinkVictim | undefined {
   const isYoung =
     observed.nowMs - (observed.epochsSinceMs[group.id] ?? observed.nowMs) < observed.timings.linkTimeoutMs;
-  if (isYoung || !isSomebodyWaiting(observed)) return undefined;
+  if (isYoung || !hasWaiter(observed)) return undefined;
   const ends = linksOf(group, map.k)
     .filter(([a, b]) => isBroken(observed, a, b))
     .flat();
@@ -85,7 +85,7 @@ function uniqueLinks({ groups, k }: ClusterMap): readonly Link[] {
 }
 
 /** Whether there can be a broken link at all: mostly there is none, and nobody need go through the links. */
-function isSomebodyWaiting({ nodes, timings }: Observations): boolean {
+function hasWaiter({ nodes, timings }: Observations): boolean {
   for (const { heartbeat } of nodes.values()) {
     if (heartbeat.unacknowledged.some(({ ageMs }) => ageMs > timings.linkTimeoutMs)) return true;
   }

@@ -25,10 +25,10 @@ import {
   type GroupMember,
 } from './cluster-map.js';
 import { departedThatMayReturn, mayReturn } from './former-members.js';
-import type { GroupTrouble } from './heartbeat.js';
+import type { UnavailableGroup } from './heartbeat.js';
 import type { MapCommand } from './map-commands.js';
 import { isAlive, isGone, leaseIsOver, lives, type Observations } from './observations.js';
-import { heirOf, journalsToRollBackTo } from './saved-copies.js';
+import { successorOf, journalsToRollBackTo } from './saved-copies.js';
 
 /** What declaring a loss would do to one data position. */
 export type PositionFate =
@@ -40,7 +40,7 @@ export type PositionFate =
   | 'emptied';
 
 /** What declaring the loss of a group would do now. */
-export interface LossPreview extends GroupTrouble {
+export interface LossPreview extends UnavailableGroup {
   readonly survivors: readonly GroupMember[];
   /** By data position. */
   readonly fates: readonly PositionFate[];
@@ -52,23 +52,23 @@ export interface LossPreview extends GroupTrouble {
 const RESET_PATIENCE_TIMEOUTS = 10;
 
 /** @param groups that are looked at */
-export function troublesOf(
+export function unavailableGroupsOf(
   { k, groups: all }: ClusterMap,
   observed: Observations,
   groups: readonly Group[] = all,
-): readonly GroupTrouble[] {
-  return groups.flatMap((group) => troubleOf(group, k, observed) ?? []);
+): readonly UnavailableGroup[] {
+  return groups.flatMap((group) => unavailabilityOf(group, k, observed) ?? []);
 }
 
 /** Undefined while the group has enough members up. */
-export function troubleOf(group: Group, k: number, observed: Observations): GroupTrouble | undefined {
+export function unavailabilityOf(group: Group, k: number, observed: Observations): UnavailableGroup | undefined {
   const down = group.inSync.filter(
-    (member) => isGone(observed, member) && heirOf(observed, group, member) === undefined,
+    (member) => isGone(observed, member) && successorOf(observed, group, member) === undefined,
   );
   const needed = neededMembers(group, k);
   if (group.inSync.length - down.length >= needed) return undefined;
   const departed = departedThatMayReturn(group, observed);
-  const absent = departed.filter((member) => heirOf(observed, group, member) === undefined);
+  const absent = departed.filter((member) => successorOf(observed, group, member) === undefined);
   const returned = departed.length - absent.length;
   if (group.inSync.length - down.length + returned >= needed) return undefined;
   const over = down.filter((member) => !mayReturn(observed, group, member)).map(({ nodeId }) => nodeId);
@@ -84,13 +84,13 @@ export function troubleOf(group: Group, k: number, observed: Observations): Grou
 export function isUndoDue(group: Group, k: number, observed: Observations): boolean {
   if (journalsToRollBackTo(observed, group, k).length === 0) return false;
   const whole = group.inSync.filter((member) => mayReturn(observed, group, member));
-  const returned = departedMembers(group).filter((member) => heirOf(observed, group, member) !== undefined);
+  const returned = departedMembers(group).filter((member) => successorOf(observed, group, member) !== undefined);
   return whole.length + returned.length < neededMembers(group, k);
 }
 
 /** Undefined unless the group is lost, damaged included. */
-function lossOf(group: Group, k: number, observed: Observations): GroupTrouble | undefined {
-  const trouble = troubleOf(group, k, observed);
+function lossOf(group: Group, k: number, observed: Observations): UnavailableGroup | undefined {
+  const trouble = unavailabilityOf(group, k, observed);
   if (trouble !== undefined) return trouble.isLost ? trouble : undefined;
   if (!group.inSync.every((member) => lives(observed, member))) return undefined;
   const { id, epoch, inSync } = group;
@@ -108,7 +108,7 @@ export function previewLosses(map: ClusterMap, observed: Observations): readonly
   });
 }
 
-function previewLoss(group: Group, k: number, trouble: GroupTrouble, observed: Observations): LossPreview {
+function previewLoss(group: Group, k: number, trouble: UnavailableGroup, observed: Observations): LossPreview {
   const survivors = group.inSync.filter((member) => !isGone(observed, member));
   const stays = (nodeId: NodeId): boolean => survivors.some((member) => member.nodeId === nodeId);
   const keepsIndexes = group.holders.slice(k).some(stays);
@@ -148,7 +148,7 @@ export function planAcknowledgement(group: Group, { acknowledgedLosses }: Observ
   return isNoted && loss !== 'none' ? { type: 'acknowledge-loss', group: id, lossGeneration } : undefined;
 }
 
-function isResetDue(group: Group, k: number, { over, silent }: GroupTrouble, observed: Observations): boolean {
+function isResetDue(group: Group, k: number, { over, silent }: UnavailableGroup, observed: Observations): boolean {
   // Only an operator gives up a group that departed members could still complete with their images.
   const departed = departedThatMayReturn(group, observed).length;
   if (over.length > 0 && group.inSync.length - over.length + departed >= neededMembers(group, k)) return false;

@@ -46,7 +46,7 @@ import {
 } from './observations.js';
 import type { Observations } from './observations.js';
 import {
-  groupsAtOnce,
+  maxConcurrentGroups,
   groupsToBeLetGo,
   isCalm,
   isHandedOver,
@@ -56,7 +56,7 @@ import {
 } from './planned-hand-over.js';
 import { planReplacement } from './replacement-plan.js';
 import { mayGoOnFromDisks, planResume, planUndo, primariesToDisplace } from './resume-plan.js';
-import { heirOf } from './saved-copies.js';
+import { successorOf } from './saved-copies.js';
 import { inZoneOrder } from './zones.js';
 
 /** A floor is raised when a log is so near: as many writes as a partition can take while the command goes through Raft. */
@@ -70,25 +70,25 @@ const ROOM_FOR_EACH_PLACE = 16;
 
 const NONE: ReadonlySet<number> = new Set();
 
-/** The changes that are due, each of another group or one of all. @param underWay groups that are about to change: they are left alone */
-export function planMapChanges(map: ClusterMap, observed: Observations, underWay = NONE): readonly MapCommand[] {
+/** The changes that are due, each of another group or one of all. @param inProgress groups that are about to change: they are left alone */
+export function planMapChanges(map: ClusterMap, observed: Observations, inProgress = NONE): readonly MapCommand[] {
   if (map.groups.length === 0) return listOf(planCreation(observed));
   const coldStart = planColdStart(map, observed);
-  if (coldStart !== undefined) return underWay.size === 0 && !leasesRun(map, observed) ? [coldStart] : [];
+  if (coldStart !== undefined) return inProgress.size === 0 && !leasesRun(map, observed) ? [coldStart] : [];
   const indexes = largestIndexes(observed);
   const floors = map.groups.filter((group) => isFloorDue(group, indexes));
-  const settled = [...new Set([...restlessGroups(map, observed), ...floors])].filter(({ id }) => !underWay.has(id));
+  const settled = [...new Set([...restlessGroups(map, observed), ...floors])].filter(({ id }) => !inProgress.has(id));
   const urgent = settled.flatMap((group) => listOf(planGroupChange(map, group, observed, indexes)));
-  const isBusy = underWay.size > 0 || groupsToBeLetGo(map, observed).length > 0;
+  const isBusy = inProgress.size > 0 || groupsToBeLetGo(map, observed).length > 0;
   if (urgent.length > 0 || isBusy || !isCalm(observed)) return urgent;
   const promotions = settled.flatMap((group) => listOf(planPromotion(map, group, observed)));
-  return promotions.length > 0 ? promotions.slice(0, groupsAtOnce(map)) : planMoves(map, observed);
+  return promotions.length > 0 ? promotions.slice(0, maxConcurrentGroups(map)) : planMoves(map, observed);
 }
 
 /** Moves that may go on side by side: each is planned on the map that has those before it, and so shares no node with them. */
 function planMoves(map: ClusterMap, observed: Observations): readonly MapCommand[] {
   const moves: MapCommand[] = [];
-  for (let next = map; moves.length < groupsAtOnce(map);) {
+  for (let next = map; moves.length < maxConcurrentGroups(map);) {
     const move = planMove(next, observed);
     if (move === undefined) break;
     moves.push(move);
@@ -197,7 +197,9 @@ function planRemoval({ k }: ClusterMap, group: Group, observed: Observations): M
   // With fewer than k alive nothing can be served anyway: all stay, so that those who come back need not learn.
   const isSpare = (member: GroupMember): boolean =>
     remain.filter((other) => hasOutlived(observed, other, member)).length >= k;
-  const gone = group.inSync.filter((other) => isGone(observed, other) && heirOf(observed, group, other) === undefined);
+  const gone = group.inSync.filter(
+    (other) => isGone(observed, other) && successorOf(observed, group, other) === undefined,
+  );
   const member = gone.find((other) => isSpare(other) && mayLeave(observed, group, k, other));
   return member === undefined ? undefined : { type: 'remove', group: group.id, epoch: group.epoch, member };
 }

@@ -8,12 +8,12 @@
  * rest (I19), as long as the weights stay.
  */
 import type { NodeId } from '../base/ids.js';
-import { type ClusterMap, type Group, placeOf } from './cluster-map.js';
-import { PLACES_CLUSTER_VERSION } from './cluster-version.js';
+import { type ClusterMap, type Group, shardPositionOf } from './cluster-map.js';
+import { PLACEMENT_CLUSTER_VERSION } from './cluster-version.js';
 import { sortedNodeIds } from './default-layout.js';
 import type { MapCommand } from './map-commands.js';
 import { isAlive, isQuiet, type Observations } from './observations.js';
-import { mayTakePlaces, placesHeld, placesWithRoom } from './places.js';
+import { mayTakeShards, shardPositionsHeld, shardCapacity } from './places.js';
 import { countInZone, zoneNumbers, zonesOf } from './zones.js';
 
 /** What it is worth that a zone has a holder less of a group that another one gets: more than any evenness over nodes. */
@@ -70,12 +70,12 @@ interface Move<G extends Placed> {
 
 /** Undefined while nothing should move, or not now. To be asked while no group is about to change. */
 export function planMove(map: ClusterMap, observed: Observations): MapCommand | undefined {
-  if (observed.clusterVersion < PLACES_CLUSTER_VERSION || isQuiet(observed)) return undefined;
+  if (observed.clusterVersion < PLACEMENT_CLUSTER_VERSION || isQuiet(observed)) return undefined;
   const busy = busyNodes(map);
   const best = bestMove(map, observed, {
     mayLose: (nodeId) => isAlive(observed, nodeId) && !busy.has(nodeId),
     mayGet: (nodeId, places) => !busy.has(nodeId) && mayTake(observed, nodeId, places),
-    weightOf: placeWeights(map, observed),
+    weightOf: positionWeights(map, observed),
   });
   if (best === undefined) return undefined;
   const { group, position, to: nodeId } = best;
@@ -85,7 +85,7 @@ export function planMove(map: ClusterMap, observed: Observations): MapCommand | 
 }
 
 /** Why a place moves there, for people. */
-export function whyItMoves(
+export function moveReason(
   map: ClusterMap,
   observed: Observations,
   { group: id, position, member: { nodeId: to } }: Extract<MapCommand, { readonly type: 'begin-move' }>,
@@ -99,7 +99,7 @@ export function whyItMoves(
   const [here, there] = [countInZone(holders, zone, zoneOf), countInZone(holders, other, zoneOf)];
   if (zone !== other && here > there + 1)
     return `${here} holders of the group are in zone ${zone}, ${there} in ${other}`;
-  const burdens = burdensOf(map.groups, map.k, placeWeights(map, observed));
+  const burdens = burdensOf(map.groups, map.k, positionWeights(map, observed));
   const [more, less] = [from, to]
     .map((nodeId) => burdens.get(nodeId) ?? NO_BURDEN)
     .map(({ data, parity }) => data + parity);
@@ -112,11 +112,11 @@ export function withMovesMade(
   k: number,
   observed: Observations,
 ): readonly (readonly NodeId[])[] {
-  if (observed.clusterVersion < PLACES_CLUSTER_VERSION) return groups;
+  if (observed.clusterVersion < PLACEMENT_CLUSTER_VERSION) return groups;
   let placed: readonly Placed[] = groups.map((holders, id) => ({ id, holders, joining: [] }));
   const who: Movers = {
     mayLose: () => true,
-    mayGet: (nodeId, places) => hasRoom(observed, nodeId, places) && mayTakePlaces(observed, nodeId),
+    mayGet: (nodeId, places) => hasSpace(observed, nodeId, places) && mayTakeShards(observed, nodeId),
     weightOf: ALL_ALIKE,
   };
   // As many as there are places are more than enough; what is left would move later.
@@ -165,14 +165,14 @@ export interface Emptying {
 
 /** Undefined where its places cannot move: some group has all other nodes, or nodes of release 0.1.0 are members. */
 export function planEmptying(map: ClusterMap, observed: Observations, nodeId: NodeId): Emptying | undefined {
-  if (observed.clusterVersion < PLACES_CLUSTER_VERSION || !isAlive(observed, nodeId)) return undefined;
+  if (observed.clusterVersion < PLACEMENT_CLUSTER_VERSION || !isAlive(observed, nodeId)) return undefined;
   const groups = map.groups.filter(({ holders }) => holders.includes(nodeId));
-  const others = observed.members.filter((other) => other !== nodeId && mayTakePlaces(observed, other));
+  const others = observed.members.filter((other) => other !== nodeId && mayTakeShards(observed, other));
   // Who takes another place there just now may not take this one yet, and is no reason to refuse.
   const mayMove = groups.length > 0 && groups.every(({ holders }) => others.some((other) => !holders.includes(other)));
   if (!mayMove) return undefined;
-  const held = placesHeld(map.groups);
-  const free = others.map((other) => Math.max(0, placesWithRoom(observed, other) - (held.get(other) ?? 0)));
+  const held = shardPositionsHeld(map.groups);
+  const free = others.map((other) => Math.max(0, shardCapacity(observed, other) - (held.get(other) ?? 0)));
   return { places: groups.length, room: free.reduce((sum, count) => sum + count, 0) };
 }
 
@@ -192,7 +192,7 @@ function bestOf<G extends Placed>(
     const [first, end] = sort === 'data' ? [0, k] : [k, from.length];
     for (const { zone, takers: ofZone } of takers[sort]) {
       const holders = countIn(from, zone);
-      const taker = holders === 0 ? ofZone[0] : ofZone.find(({ nodeId }) => placeOf(group, nodeId) < 0);
+      const taker = holders === 0 ? ofZone[0] : ofZone.find(({ nodeId }) => shardPositionOf(group, nodeId) < 0);
       for (let position = first; position < end && taker !== undefined; position++) {
         const giver = from[position] ?? NOBODY;
         // By so much the sum of the squares of holders by zone falls, halved.
@@ -229,11 +229,11 @@ function busyNodes({ groups }: ClusterMap): ReadonlySet<NodeId> {
 function mayTake(observed: Observations, nodeId: NodeId, places: number): boolean {
   const hasApplied = (observed.nodes.get(nodeId)?.heartbeat.mapIndex ?? 0) >= observed.mapIndex;
   const isBarred = (observed.movesBarredUntilMs.get(nodeId) ?? 0) > observed.nowMs;
-  return hasApplied && !isBarred && hasRoom(observed, nodeId, places) && mayTakePlaces(observed, nodeId);
+  return hasApplied && !isBarred && hasSpace(observed, nodeId, places) && mayTakeShards(observed, nodeId);
 }
 
-function hasRoom(observed: Observations, nodeId: NodeId, places: number): boolean {
-  return placesWithRoom(observed, nodeId) > places;
+function hasSpace(observed: Observations, nodeId: NodeId, places: number): boolean {
+  return shardCapacity(observed, nodeId) > places;
 }
 
 function burdensOf(groups: readonly Placed[], k: number, weightOf: WeightOf): ReadonlyMap<NodeId, Burden> {
@@ -312,7 +312,7 @@ const HEAVY = 1.5;
  *
  * Small differences count nothing, or every change of what is stored would have places move. Pure.
  */
-export function placeWeights(
+export function positionWeights(
   { k, groups }: { readonly k: number; readonly groups: readonly Pick<Group, 'id' | 'holders'>[] },
   { nodes }: Pick<Observations, 'nodes'>,
 ): WeightOf {

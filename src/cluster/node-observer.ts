@@ -3,17 +3,23 @@
  * for each time of leading, begun when the leader knows that it leads.
  */
 import type { Incarnation, NodeId } from '../base/ids.js';
-import { MAX_PATIENCE, Patience } from '../base/patience.js';
+import { MAX_TIMEOUT_FACTOR, AdaptiveTimeout } from '../base/patience.js';
 import { type ClusterMap, EMPTY_MAP, type Group } from './cluster-map.js';
 import type { Code } from './code-layout.js';
 import type { EccTimings } from './ecc-timings.js';
-import { type GroupEpoch, type GroupTrouble, type Heartbeat, type HeartbeatReply, sameRequests } from './heartbeat.js';
+import {
+  type GroupEpoch,
+  type UnavailableGroup,
+  type Heartbeat,
+  type HeartbeatReply,
+  sameRequests,
+} from './heartbeat.js';
 import { LeaseLedger, type LetGoRequest } from './lease-ledger.js';
-import { type LossPreview, previewLosses, troublesOf } from './loss-plan.js';
+import { type LossPreview, previewLosses, unavailableGroupsOf } from './loss-plan.js';
 import type { LossPolicy } from './losses.js';
 import type { MapCommand } from './map-commands.js';
 import { planLetGo, planMapChanges } from './map-planner.js';
-import { whyItMoves } from './move-plan.js';
+import { moveReason } from './move-plan.js';
 import {
   type HandOverRequest,
   isAlive,
@@ -44,7 +50,7 @@ const GROUPS_A_MILLISECOND = 50;
 /** How long it is remembered that a node was late. */
 const REMEMBERED_MS = 60_000;
 
-export interface NodeObserverParts {
+export interface NodeObserverDeps {
   readonly timings: EccTimings;
   readonly code: Code;
   /** Of a new cluster. */
@@ -79,8 +85,8 @@ export class NodeObserver {
   private readonly term: number;
   private readonly ledger: LeaseLedger;
   private readonly nodes = new Map<NodeId, NodeObservation>();
-  private readonly earlierLives = new Map<NodeId, readonly Incarnation[]>();
-  private readonly patience = new Map<NodeId, Patience>();
+  private readonly earlierIncarnations = new Map<NodeId, readonly Incarnation[]>();
+  private readonly patience = new Map<NodeId, AdaptiveTimeout>();
   private readonly firstSilenceLimitMs: number;
   private map: ClusterMap = EMPTY_MAP;
   private held: ReadonlyMap<NodeId, readonly Group[]> = new Map();
@@ -93,20 +99,20 @@ export class NodeObserver {
   private awakeSinceMs: number;
   private lastAwakeMs: number;
 
-  constructor(parts: NodeObserverParts) {
-    this.timings = parts.timings;
-    this.code = parts.code;
-    this.groupsPerNode = parts.groupsPerNode;
-    this.lossPolicy = parts.lossPolicy;
-    this.replaceAfterMs = parts.replaceAfterMs;
-    this.members = parts.members;
-    this.clusterVersion = parts.clusterVersion;
-    this.leadsSinceMs = parts.leadsSinceMs;
-    this.awakeSinceMs = parts.leadsSinceMs;
-    this.lastAwakeMs = parts.leadsSinceMs;
-    this.firstSilenceLimitMs = parts.timings.heartbeatTimeoutMs * parts.patience;
-    this.term = parts.term;
-    this.ledger = new LeaseLedger(parts.timings);
+  constructor(deps: NodeObserverDeps) {
+    this.timings = deps.timings;
+    this.code = deps.code;
+    this.groupsPerNode = deps.groupsPerNode;
+    this.lossPolicy = deps.lossPolicy;
+    this.replaceAfterMs = deps.replaceAfterMs;
+    this.members = deps.members;
+    this.clusterVersion = deps.clusterVersion;
+    this.leadsSinceMs = deps.leadsSinceMs;
+    this.awakeSinceMs = deps.leadsSinceMs;
+    this.lastAwakeMs = deps.leadsSinceMs;
+    this.firstSilenceLimitMs = deps.timings.heartbeatTimeoutMs * deps.patience;
+    this.term = deps.term;
+    this.ledger = new LeaseLedger(deps.timings);
   }
 
   /**
@@ -137,7 +143,7 @@ export class NodeObserver {
    * The answer to a heartbeat; undefined to one of a process life that is over.
    *
    * @param quorumContactMs latest T such that a quorum has acknowledged a message sent at or after T
-   * @param lastLogIndex Raft index of the leader's last entry, committed or not. @param underWay groups that a command in the log
+   * @param lastLogIndex Raft index of the leader's last entry, committed or not. @param inProgress groups that a command in the log
    * will change: nobody need let go of them yet
    */
   onHeartbeat(
@@ -146,13 +152,13 @@ export class NodeObserver {
       readonly nowMs: number;
       readonly quorumContactMs: number;
       readonly lastLogIndex: number;
-      readonly underWay: ReadonlySet<number>;
+      readonly inProgress: ReadonlySet<number>;
     },
   ): HeartbeatReply | undefined {
     this.onAwake(context.nowMs);
     const { nodeId, incarnation } = heartbeat;
     const known = this.nodes.get(nodeId);
-    const earlier = this.earlierLives.get(nodeId) ?? [];
+    const earlier = this.earlierIncarnations.get(nodeId) ?? [];
     const isOver = earlier.includes(incarnation);
     if (isOver) return undefined;
     const isProven = heartbeat.answeredIn === this.term;
@@ -164,7 +170,7 @@ export class NodeObserver {
       return { ...nothing, incarnation, sequence, term: this.term, mapIndex };
     }
     const isNewLife = known !== undefined && known.incarnation !== incarnation;
-    if (isNewLife) this.earlierLives.set(nodeId, [known.incarnation, ...earlier].slice(0, MAX_EARLIER_LIVES));
+    if (isNewLife) this.earlierIncarnations.set(nodeId, [known.incarnation, ...earlier].slice(0, MAX_EARLIER_LIVES));
     const isFresh = this.outlook !== undefined && context.nowMs - this.outlook.atMs < this.groupsPause;
     if (!isFresh && this.isNews(heartbeat, context.nowMs)) this.outlook = undefined;
     const isOvertaken = known?.incarnation === incarnation && known.heartbeat.sequence > heartbeat.sequence;
@@ -180,7 +186,7 @@ export class NodeObserver {
     const answer = this.ledger.answer(heartbeat, { ...context, aliveNodes, map: this.map, held });
     const member = { nodeId, incarnation };
     const asked = planHandOver(this.map, observed, member, returns);
-    const handOver = asked.filter(({ group }) => !context.underWay.has(group));
+    const handOver = asked.filter(({ group }) => !context.inProgress.has(group));
     if (handOver.length > 0) {
       const together = returns.map(({ group: { id, epoch } }) => ({ group: id, epoch }));
       this.asked = rememberRequest(this.map, observed, together.length > 0 ? together : handOver);
@@ -217,7 +223,7 @@ export class NodeObserver {
   private silenceLimitOf({ nodeId, incarnation }: Heartbeat, nowMs: number): number {
     const known = this.nodes.get(nodeId);
     const usualMs = this.timings.heartbeatTimeoutMs;
-    const patience = this.patience.get(nodeId) ?? new Patience(usualMs, MAX_PATIENCE, REMEMBERED_MS);
+    const patience = this.patience.get(nodeId) ?? new AdaptiveTimeout(usualMs, MAX_TIMEOUT_FACTOR, REMEMBERED_MS);
     this.patience.set(nodeId, patience);
     if (known?.incarnation === incarnation) patience.onHeardAfter(nowMs - known.lastHeardMs, nowMs);
     return patience.limit(nowMs);
@@ -232,8 +238,8 @@ export class NodeObserver {
   }
 
   /** Groups of which too few members are up. */
-  troubles(nowMs: number): readonly GroupTrouble[] {
-    return troublesOf(this.map, this.observations(nowMs));
+  troubles(nowMs: number): readonly UnavailableGroup[] {
+    return unavailableGroupsOf(this.map, this.observations(nowMs));
   }
 
   /** What declaring the loss of the groups that are lost would do. */
@@ -277,16 +283,16 @@ export class NodeObserver {
     return Math.max(0, Math.floor(this.groupsPause - (nowMs - this.plannedAtMs)));
   }
 
-  /** The changes of the map that are due, each of another group or one of all. @param underWay groups that a command in the log will change */
-  plan(nowMs: number, underWay?: ReadonlySet<number>): readonly MapCommand[] {
+  /** The changes of the map that are due, each of another group or one of all. @param inProgress groups that a command in the log will change */
+  plan(nowMs: number, inProgress?: ReadonlySet<number>): readonly MapCommand[] {
     this.onAwake(nowMs);
     this.plannedAtMs = nowMs;
-    return planMapChanges(this.map, this.observations(nowMs), underWay);
+    return planMapChanges(this.map, this.observations(nowMs), inProgress);
   }
 
   /** Why a place moves, for people. */
-  whyItMoves(move: Extract<MapCommand, { readonly type: 'begin-move' }>, nowMs: number): string {
-    return whyItMoves(this.map, this.observations(nowMs), move);
+  moveReason(move: Extract<MapCommand, { readonly type: 'begin-move' }>, nowMs: number): string {
+    return moveReason(this.map, this.observations(nowMs), move);
   }
 
   observations(nowMs: number): Observations {
@@ -322,7 +328,7 @@ interface Outlook {
   readonly atMs: number;
   readonly letGo: readonly LetGoRequest[];
   readonly aliveNodes: ReadonlySet<NodeId>;
-  readonly troubles: readonly GroupTrouble[];
+  readonly troubles: readonly UnavailableGroup[];
   readonly returns: readonly NextReturn[];
 }
 
@@ -336,7 +342,7 @@ function outlookOf(map: ClusterMap, observed: Observations): Outlook {
     atMs: observed.nowMs,
     letGo: planLetGo(map, observed, restless),
     aliveNodes: new Set([...observed.nodes.keys()].filter((nodeId) => isAlive(observed, nodeId))),
-    troubles: troublesOf(map, observed, restless),
+    troubles: unavailableGroupsOf(map, observed, restless),
     returns: nextReturns(map, observed),
   };
 }

@@ -6,16 +6,16 @@
  * whoever asks for one group learns what it would get if all were asked for. Pure.
  */
 import { sortedNodeIds } from './default-layout.js';
-import { placesHeld } from './places.js';
+import { shardPositionsHeld } from './places.js';
 import { countInZone } from './zones.js';
 
 /** A group as far as its places go. */
-export interface PlacesOfGroup<Id extends string> {
+export interface GroupPositions<Id extends string> {
   readonly id: number;
   readonly holders: readonly Id[];
 }
 
-export interface Allotment<Id extends string> {
+export interface PositionAssignment<Id extends string> {
   readonly group: number;
   readonly holder: Id;
   /** Undefined: nobody outside the group has room. */
@@ -26,15 +26,15 @@ export interface Allotment<Id extends string> {
  * @param isFree whether the place of that holder in the group is to be given away
  * @param takers who may take places, and how many each has room for, those that it holds included
  */
-export function allotPlaces<Id extends string, Group extends PlacesOfGroup<Id>>(
+export function assignPositions<Id extends string, Group extends GroupPositions<Id>>(
   groups: readonly Group[],
   isFree: (group: Group, holder: Id) => boolean,
   takers: ReadonlyMap<Id, number>,
   zoneOf: (nodeId: Id) => string,
-): readonly Allotment<Id>[] {
-  const held = placesHeld(groups);
+): readonly PositionAssignment<Id>[] {
+  const held = shardPositionsHeld(groups);
   const nodeIds = sortedNodeIds([...takers.keys()]);
-  const allotted: Allotment<Id>[] = [];
+  const allotted: PositionAssignment<Id>[] = [];
   for (const group of groups) {
     const holder = group.holders.find((nodeId) => isFree(group, nodeId));
     if (holder === undefined) continue;

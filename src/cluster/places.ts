@@ -1,24 +1,26 @@
 /** How many places nodes have in groups. Pure. */
 import type { NodeId } from '../base/ids.js';
-import { type ClusterMap, type Group, placeOf } from './cluster-map.js';
+import { type ClusterMap, type Group, shardPositionOf } from './cluster-map.js';
 import { isAlive, isGivenUp, type Observations } from './observations.js';
 import { isLeaving } from './planned-hand-over.js';
 
 /** Places of one node, by their sort. */
-export interface Places {
+export interface ShardCounts {
   readonly data: number;
   readonly parity: number;
 }
 
 /** Those that it takes as a newcomer included. */
-export function placesOf({ k, groups }: ClusterMap, nodeId: NodeId): Places {
-  const positions = groups.map((group) => placeOf(group, nodeId)).filter((position) => position >= 0);
+export function shardCountsOf({ k, groups }: ClusterMap, nodeId: NodeId): ShardCounts {
+  const positions = groups.map((group) => shardPositionOf(group, nodeId)).filter((position) => position >= 0);
   const data = positions.filter((position) => position < k).length;
   return { data, parity: positions.length - data };
 }
 
 /** By node; who has none is left out. */
-export function placesHeld<Id extends string>(groups: readonly { readonly holders: readonly Id[] }[]): Map<Id, number> {
+export function shardPositionsHeld<Id extends string>(
+  groups: readonly { readonly holders: readonly Id[] }[],
+): Map<Id, number> {
   const held = new Map<Id, number>();
   for (const { holders } of groups) for (const nodeId of holders) held.set(nodeId, (held.get(nodeId) ?? 0) + 1);
   return held;
@@ -51,14 +53,14 @@ export function isFree({ inSync, joining }: Group, holder: NodeId, observed: Obs
 }
 
 /** Whether the node is up, and is to stay. */
-export function mayTakePlaces(observed: Observations, nodeId: NodeId): boolean {
+export function mayTakeShards(observed: Observations, nodeId: NodeId): boolean {
   const incarnation = observed.nodes.get(nodeId)?.incarnation;
   if (incarnation === undefined || !isAlive(observed, nodeId) || observed.emptying.has(nodeId)) return false;
   return !isLeaving(observed, { nodeId, incarnation });
 }
 
 /** How many places it has room for, those that it holds included: none while it says that these do not fit. */
-export function placesWithRoom({ nodes }: Observations, nodeId: NodeId): number {
+export function shardCapacity({ nodes }: Observations, nodeId: NodeId): number {
   const heartbeat = nodes.get(nodeId)?.heartbeat;
   return heartbeat === undefined || heartbeat.refillPaused ? 0 : heartbeat.mostPlaces;
 }

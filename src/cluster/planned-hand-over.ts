@@ -4,7 +4,7 @@
  * that it has accepted is committed and answered; so no outcome is unknown, and clients wait no longer than it takes to make the next
  * primary known.
  *
- * Primaries are asked for few groups at a time ({@link groupsAtOnce}), in every reply to its heartbeats as long as the plan stands and no other has just been asked. It need not obey: it goes
+ * Primaries are asked for few groups at a time ({@link maxConcurrentGroups}), in every reply to its heartbeats as long as the plan stands and no other has just been asked. It need not obey: it goes
  * on serving when it cannot finish soon, and nothing is withheld from it (unlike lease-ledger.ts). Letting go is answered by a new
  * epoch all the same (I4 c), with the planned change or, if the plan has been overtaken, without.
  */
@@ -15,7 +15,7 @@ import {
   type GroupMember,
   inSyncMember,
   type JoiningMember,
-  placeOf,
+  shardPositionOf,
   primaryOf,
   sameMember,
 } from './cluster-map.js';
@@ -49,7 +49,7 @@ export function leavingMembers(map: ClusterMap, group: Group, observed: Observat
 
 /** Who has to let go before the learner can come in sync: who leads its partition meanwhile; undefined at a parity position. */
 export function actingFor(group: Group, k: number, learner: JoiningMember): GroupMember | undefined {
-  const position = placeOf(group, learner.nodeId);
+  const position = shardPositionOf(group, learner.nodeId);
   return position < k ? primaryOf(group, position) : undefined;
 }
 
@@ -77,7 +77,7 @@ export function isCalm({ nowMs, epochsSinceMs }: Observations): boolean {
 }
 
 /** How many groups may change together though nobody is in need of it: so many have the n-th part of all keys. */
-export function groupsAtOnce({ groups, k, m }: ClusterMap): number {
+export function maxConcurrentGroups({ groups, k, m }: ClusterMap): number {
   return Math.max(1, Math.floor(groups.length / (k + m)));
 }
 
@@ -122,7 +122,7 @@ export function nextReturns(map: ClusterMap, observed: Observations): readonly N
   if (begun.length === 0 && !isCalm(observed)) return [];
   const returns: NextReturn[] = [];
   for (const group of begun.length === 0 ? map.groups : begun) {
-    if (returns.length === groupsAtOnce(map)) break;
+    if (returns.length === maxConcurrentGroups(map)) break;
     const acting = completeLearners(group, k, observed)
       .map(({ learner }) => actingFor(group, k, learner))
       .find((found) => found !== undefined);
@@ -139,7 +139,7 @@ function nextToLeave(map: ClusterMap, observed: Observations, member: GroupMembe
   );
   // Where it is a backup it leaves first: clients should not have to wait for that as well.
   const isStillBackup = left.some((group) => primaryRoles(group, map.k, member) === 0);
-  return isStillBackup ? [] : left.slice(0, groupsAtOnce(map));
+  return isStillBackup ? [] : left.slice(0, maxConcurrentGroups(map));
 }
 
 /** Whether waiting will not get the leaving member out of all its groups: one would keep fewer than k, and nobody is on the way in. */
@@ -192,7 +192,7 @@ export function isHandedOver(group: Group, k: number, observed: Observations, le
  * or does anything out of the ordinary. Nothing is due for these but what concerns the cluster as a whole. Pure.
  */
 export function restlessGroups({ groups }: ClusterMap, observed: Observations): readonly Group[] {
-  const resting = restingLives(observed);
+  const resting = restingIncarnations(observed);
   return groups.filter(({ holders, inSync, joining, loss, former }) => {
     const isWhole = inSync.length === holders.length && joining.length === 0 && loss === 'none';
     return (
@@ -202,7 +202,7 @@ export function restlessGroups({ groups }: ClusterMap, observed: Observations): 
 }
 
 /** Process lives that heartbeat, ask for nothing, and have nothing asked of them. */
-function restingLives(observed: Observations): ReadonlyMap<NodeId, Incarnation> {
+function restingIncarnations(observed: Observations): ReadonlyMap<NodeId, Incarnation> {
   const { nodes, members, removing, overdue, acceptedLosses, timings } = observed;
   const resting = new Map<NodeId, Incarnation>();
   if (acceptedLosses.length > 0) return resting;

@@ -30,12 +30,12 @@ export interface ReportedCluster {
  *
  * @param index raft mode: as isBack has it
  */
-export function isWhole(cluster: ReportedCluster | undefined, index = 0): boolean {
+export function isFullyRedundant(cluster: ReportedCluster | undefined, index = 0): boolean {
   if (cluster === undefined) return false;
   const { nodes, map } = cluster;
   if (nodes.length === 0 || !nodes.every((node) => isBack(cluster, node, index))) return false;
   if (!nodes.some(({ role }) => role === 'leader')) return false;
-  return map === undefined || (nobodyIsMissing(cluster, map) && nodes.every(({ nodeId }) => leadsItsOwn(map, nodeId)));
+  return map === undefined || (noNodeIsMissing(cluster, map) && nodes.every(({ nodeId }) => leadsItsOwn(map, nodeId)));
 }
 
 /** Raft mode: the largest index that any node knew to be committed. */
@@ -50,12 +50,12 @@ export function committedIn(cluster: { readonly nodes: readonly { readonly commi
  * @param index raft mode: up to where
  */
 export function isBack(cluster: ReportedCluster, node: ReportedNode, index = 0): boolean {
-  const { done, total } = wayBack(cluster, node, index);
+  const { done, total } = rejoinProgress(cluster, node, index);
   return done === total;
 }
 
 /** How much of its way back the node has behind it, in steps. */
-export function wayBack(
+export function rejoinProgress(
   { map }: ReportedCluster,
   node: ReportedNode,
   index: number,
@@ -89,6 +89,6 @@ export function removedHolders({ nodes, map }: ReportedCluster): readonly string
   return [...new Set(holders.filter((holder) => !known.has(holder)))].sort();
 }
 
-function nobodyIsMissing(cluster: ReportedCluster, map: MapReport): boolean {
+function noNodeIsMissing(cluster: ReportedCluster, map: MapReport): boolean {
   return map.groups.length > 0 && removedHolders(cluster).length === 0;
 }

@@ -6,19 +6,19 @@
  */
 import type { NodeId } from '../base/ids.js';
 import type { ClusterMap, Group } from './cluster-map.js';
-import { PLACES_CLUSTER_VERSION } from './cluster-version.js';
+import { PLACEMENT_CLUSTER_VERSION } from './cluster-version.js';
 import { sortedNodeIds } from './default-layout.js';
 import type { MapCommand } from './map-commands.js';
 import type { Observations } from './observations.js';
-import { allotPlaces } from './place-allotment.js';
-import { isFree, mayTakePlaces, placesWithRoom } from './places.js';
+import { assignPositions } from './place-allotment.js';
+import { isFree, mayTakeShards, shardCapacity } from './places.js';
 import { zonesOf } from './zones.js';
 
 /** Undefined unless a place of the group is free for good and somebody is there for it. */
 export function planReplacement(map: ClusterMap, group: Group, observed: Observations): MapCommand | undefined {
   const free = group.holders.filter((holder) => isFree(group, holder, observed));
   if (free.length === 0) return undefined;
-  const found = observed.clusterVersion < PLACES_CLUSTER_VERSION ? bySeats : byRoom;
+  const found = observed.clusterVersion < PLACEMENT_CLUSTER_VERSION ? bySeats : byCapacity;
   const change = found(map, group, observed, free);
   return change && { type: 'replace-holder', group: group.id, epoch: group.epoch, ...change };
 }
@@ -28,13 +28,13 @@ interface Replacement {
   readonly by: NodeId;
 }
 
-function byRoom(map: ClusterMap, group: Group, observed: Observations): Replacement | undefined {
+function byCapacity(map: ClusterMap, group: Group, observed: Observations): Replacement | undefined {
   const takers = new Map(
     observed.members
-      .filter((nodeId) => mayTakePlaces(observed, nodeId))
-      .map((nodeId) => [nodeId, placesWithRoom(observed, nodeId)]),
+      .filter((nodeId) => mayTakeShards(observed, nodeId))
+      .map((nodeId) => [nodeId, shardCapacity(observed, nodeId)]),
   );
-  const allotted = allotPlaces(
+  const allotted = assignPositions(
     map.groups,
     (other, holder) => isFree(other, holder, observed),
     takers,
@@ -51,7 +51,7 @@ function bySeats(
   free: readonly NodeId[],
 ): Replacement | undefined {
   for (const holder of free) {
-    const by = heirOfSeat(map, group, group.holders.indexOf(holder), observed);
+    const by = successorOfSeat(map, group, group.holders.indexOf(holder), observed);
     if (by !== undefined) return { holder, by };
   }
   return undefined;
@@ -65,17 +65,17 @@ function bySeats(
  *
  * Who gets that place, which is free; undefined while nobody is there for it.
  */
-function heirOfSeat(map: ClusterMap, group: Group, position: number, observed: Observations): NodeId | undefined {
-  return heirOf(map, group, position, observed) ?? newcomerFor(map, group, observed);
+function successorOfSeat(map: ClusterMap, group: Group, position: number, observed: Observations): NodeId | undefined {
+  return successorOf(map, group, position, observed) ?? newcomerFor(map, group, observed);
 }
 
 /** Who has begun to take the seat of that place. */
-function heirOf(map: ClusterMap, group: Group, position: number, observed: Observations): NodeId | undefined {
+function successorOf(map: ClusterMap, group: Group, position: number, observed: Observations): NodeId | undefined {
   const seat = seatOf(map, group, position);
   return sortedNodeIds(observed.members).find((nodeId) => {
     const seats = seatsHeld(map, nodeId);
     const holdsOnlyThat = seats.length > 0 && seats.every((held) => held === seat);
-    return holdsOnlyThat && mayTakePlaces(observed, nodeId) && !group.holders.includes(nodeId);
+    return holdsOnlyThat && mayTakeShards(observed, nodeId) && !group.holders.includes(nodeId);
   });
 }
 
@@ -86,12 +86,13 @@ function heirOf(map: ClusterMap, group: Group, position: number, observed: Obser
 function newcomerFor(map: ClusterMap, group: Group, observed: Observations): NodeId | undefined {
   const first = map.groups.find((other) =>
     other.holders.some(
-      (holder, position) => isFree(other, holder, observed) && heirOf(map, other, position, observed) === undefined,
+      (holder, position) =>
+        isFree(other, holder, observed) && successorOf(map, other, position, observed) === undefined,
     ),
   );
   if (first !== group) return undefined;
   return sortedNodeIds(observed.members).find(
-    (nodeId) => seatsHeld(map, nodeId).length === 0 && mayTakePlaces(observed, nodeId),
+    (nodeId) => seatsHeld(map, nodeId).length === 0 && mayTakeShards(observed, nodeId),
   );
 }
 

@@ -13,14 +13,14 @@ import {
   type Group,
   type GroupMember,
   neededMembers,
-  placeOf,
+  shardPositionOf,
   primaryOf,
 } from './cluster-map.js';
 import { canDoWithoutFormer, departedThatMayReturn, formerAfter } from './former-members.js';
-import { isUndoDue, troubleOf } from './loss-plan.js';
+import { isUndoDue, unavailabilityOf } from './loss-plan.js';
 import type { MapCommand, Succession } from './map-commands.js';
 import { isAlive, isSucceededBy, isTakenOut, leaseIsOver, lives, mayLeave, type Observations } from './observations.js';
-import { heirOf, journalsToRollBackTo, runningLifeOf, staleMembers } from './saved-copies.js';
+import { successorOf, journalsToRollBackTo, runningIncarnationOf, staleMembers } from './saved-copies.js';
 
 /** As many times as a silence is borne: so long after the last heir the other nodes are waited for, who would have to learn if they came later. */
 const PATIENCE = 10;
@@ -51,7 +51,7 @@ export function primariesToDisplace(map: ClusterMap, group: Group, observed: Obs
 /** Of a group for which `isUndoDue` holds. */
 export function planUndo({ k }: ClusterMap, group: Group, observed: Observations): MapCommand | undefined {
   const successions = journalsToRollBackTo(observed, group, k).flatMap((member) => {
-    const heir = runningLifeOf(observed, member);
+    const heir = runningIncarnationOf(observed, member);
     return heir === undefined ? [] : [{ member, heir }];
   });
   const mayStillAnswer = group.inSync.some((member) => !mayLeave(observed, group, k, member));
@@ -81,14 +81,14 @@ function dueSuccessions(map: ClusterMap, group: Group, observed: Observations): 
 
 function successionsOf(members: readonly GroupMember[], group: Group, observed: Observations): readonly Succession[] {
   return members.flatMap((member) => {
-    const heir = heirOf(observed, group, member);
+    const heir = successorOf(observed, group, member);
     return heir === undefined ? [] : [{ member, heir }];
   });
 }
 
 function displacedBy(successions: readonly Succession[], group: Group, k: number): readonly GroupMember[] {
   return successions.flatMap(({ member }) => {
-    const position = placeOf(group, member.nodeId);
+    const position = shardPositionOf(group, member.nodeId);
     const primary = position < k ? primaryOf(group, position) : undefined;
     return primary === undefined || primary.nodeId === member.nodeId ? [] : [primary];
   });
@@ -103,7 +103,7 @@ function mayMoreCome(successions: readonly Succession[], observed: Observations)
 
 /** Whether the group is lost and will not begin empty by a cold start: whoever declares the loss keeps what the heirs have. */
 function areSurvivors({ groups, k }: ClusterMap, group: Group, observed: Observations): boolean {
-  if (troubleOf(group, k, observed)?.isLost !== true) return false;
+  if (unavailabilityOf(group, k, observed)?.isLost !== true) return false;
   const isNeverSucceeded = (member: GroupMember): boolean =>
     lives(observed, member) || (isTakenOut(observed, member.nodeId) && !isSucceededBy(observed, member));
   return groups.some(({ inSync }) => inSync.some(isNeverSucceeded));

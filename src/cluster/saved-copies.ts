@@ -9,19 +9,19 @@ import {
   type Group,
   type GroupMember,
   neededMembers,
-  placeOf,
+  shardPositionOf,
   sameMember,
 } from './cluster-map.js';
 import { RESUME_CLUSTER_VERSION } from './cluster-version.js';
-import type { SavedLife, SavedLog } from './heartbeat.js';
+import type { SavedIncarnation, SavedLog } from './heartbeat.js';
 import { isAlive, isSucceededBy, isTakenOut, type Observations } from './observations.js';
 
 /** Returns the running life of the member's node if it has everything that the member held of the group. */
-export function heirOf(observed: Observations, group: Group, member: GroupMember): Incarnation | undefined {
-  return isOnDisk(observed, group, member) ? runningLifeOf(observed, member) : undefined;
+export function successorOf(observed: Observations, group: Group, member: GroupMember): Incarnation | undefined {
+  return isOnDisk(observed, group, member) ? runningIncarnationOf(observed, member) : undefined;
 }
 
-export function runningLifeOf(observed: Observations, { nodeId }: GroupMember): Incarnation | undefined {
+export function runningIncarnationOf(observed: Observations, { nodeId }: GroupMember): Incarnation | undefined {
   return isAlive(observed, nodeId) && !isTakenOut(observed, nodeId)
     ? observed.nodes.get(nodeId)?.incarnation
     : undefined;
@@ -47,23 +47,27 @@ export function staleMembers(observed: Observations, group: Group): readonly Gro
 export function journalsToRollBackTo(observed: Observations, group: Group, k: number): readonly GroupMember[] {
   const journals = group.inSync.flatMap((member) => {
     const copy = copyOf(observed, group, member);
-    return copy?.isJournaled === true && runningLifeOf(observed, member) !== undefined ? [{ member, copy }] : [];
+    return copy?.isJournaled === true && runningIncarnationOf(observed, member) !== undefined ? [{ member, copy }] : [];
   });
   const copies = journals.map(({ copy }) => copy);
   const current = journals.filter(({ copy }) => !isStale(copy, copies));
-  const ofData = journals.filter(({ member }) => placeOf(group, member.nodeId) < k);
+  const ofData = journals.filter(({ member }) => shardPositionOf(group, member.nodeId) < k);
   const chosen = [current, ofData].find(({ length }) => length >= neededMembers(group, k)) ?? [];
   return chosen.map(({ member }) => member);
 }
 
 /** Returns what the member's node has reported under the name of exactly that life. */
-export function reportedCopyOf(observed: Observations, { id }: Group, member: GroupMember): SavedLife | undefined {
+export function reportedCopyOf(
+  observed: Observations,
+  { id }: Group,
+  member: GroupMember,
+): SavedIncarnation | undefined {
   const { nodes, clusterVersion } = observed;
   const resumes = clusterVersion < RESUME_CLUSTER_VERSION ? [] : (nodes.get(member.nodeId)?.heartbeat.resumes ?? []);
   return resumes.find((life) => life.group === id && life.incarnation === member.incarnation);
 }
 
-function copyOf(observed: Observations, group: Group, member: GroupMember): SavedLife | undefined {
+function copyOf(observed: Observations, group: Group, member: GroupMember): SavedIncarnation | undefined {
   if (!isSucceededBy(observed, member)) return undefined;
   const own = reportedCopyOf(observed, group, member);
   const predecessor = formerMember(group, member.nodeId);
@@ -73,11 +77,11 @@ function copyOf(observed: Observations, group: Group, member: GroupMember): Save
   return copy && { ...copy, isPartial: false, isJournaled: false };
 }
 
-function copiesOf(observed: Observations, group: Group): readonly SavedLife[] {
+function copiesOf(observed: Observations, group: Group): readonly SavedIncarnation[] {
   return [...group.inSync, ...departedMembers(group)].flatMap((member) => copyOf(observed, group, member) ?? []);
 }
 
-function isStale({ logs }: SavedLife, others: readonly SavedLife[]): boolean {
+function isStale({ logs }: SavedIncarnation, others: readonly SavedIncarnation[]): boolean {
   return logs.some((log) => others.some((other) => other.logs.some((ahead) => lacksAppliedOf(log, ahead))));
 }
 

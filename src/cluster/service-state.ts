@@ -140,7 +140,7 @@ export function describeService(state: ServiceState): string {
         ...state.takingOver.map(takingOver),
         ...state.recovering.map(recovery),
         spare(state),
-        ...state.losses.map(lossInWords),
+        ...state.losses.map(describeLoss),
       ].join('; ');
     default:
       return assertNever(state, 'service state');
@@ -152,7 +152,7 @@ function founders({ nodes, up, needed }: ServiceState & { type: 'founding' }): s
   return `${up} of ${nodes} nodes here${up < nodes ? '; the others are waited for a few seconds' : ''}`;
 }
 
-function lossInWords({ loss, groups }: UnacknowledgedLoss): string {
+function describeLoss({ loss, groups }: UnacknowledgedLoss): string {
   const hide = '`dcache cluster recover --acknowledge-loss` hides this note';
   if (loss === 'declared') return `${groupsInWords(groups)} lost data that was given up (${hide})`;
   if (loss === 'undone') return `${groupsInWords(groups)} rolled back to what the disks had (${hide})`;

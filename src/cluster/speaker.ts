@@ -14,7 +14,7 @@ import { releaseOf } from './cluster-version.js';
  */
 export const PEER_PROTOCOL = 2;
 
-export interface Speaker {
+export interface NodeIdentity {
   readonly nodeId: NodeId;
   /** 0 while the node has no place in a cluster. */
   readonly raftId: number;
@@ -59,13 +59,13 @@ export function foundersDigest(founders: readonly Founder[]): string {
   return hash.hex();
 }
 
-export interface SpeakerRefusal {
+export interface PeerRefusal {
   readonly code: 'CONFIG_INVALID' | 'WRONG_CLUSTER' | 'NODE_ID_IN_USE';
   readonly message: string;
 }
 
 /** Why `self` must not take messages from `other`, or undefined when it may. */
-export function refuseSpeaker(self: Speaker, other: Speaker): SpeakerRefusal | undefined {
+export function refusePeer(self: NodeIdentity, other: NodeIdentity): PeerRefusal | undefined {
   if (other.protocol !== PEER_PROTOCOL) {
     return {
       code: 'CONFIG_INVALID',
@@ -101,7 +101,7 @@ export function refuseSpeaker(self: Speaker, other: Speaker): SpeakerRefusal | u
   return undefined;
 }
 
-function tooOld({ nodeId }: Speaker, clusterVersion: number): SpeakerRefusal {
+function tooOld({ nodeId }: NodeIdentity, clusterVersion: number): PeerRefusal {
   return {
     code: 'CONFIG_INVALID',
     message: `${nodeId} runs a release of dcache that is too old for its cluster, which has gone on to version ${clusterVersion}: start ${nodeId} with release ${releaseOf(clusterVersion)} or later`,

@@ -85,11 +85,11 @@ export function applyUserCommand(users: Users, command: UserCommand): Users {
   const others = users.filter((user) => user.name !== name);
   const after = command.type === 'set-user' ? [...others, command.user] : others;
   after.sort((a, b) => (a.name < b.name ? -1 : 1));
-  return leavesNobodyInCharge(after) ? users : after;
+  return leavesNoAdmin(after) ? users : after;
 }
 
 /** Whether nobody could change these users any more. The command that would lead there has no effect. */
-function leavesNobodyInCharge(users: Users): boolean {
+function leavesNoAdmin(users: Users): boolean {
   return users.length > 0 && !users.some(isInCharge);
 }
 

@@ -29,7 +29,7 @@ const PATIENCE_BITS = 5;
 const COPY_BY_LOOP = 32;
 
 /** Largest block that `value` can become. */
-export function mostBlockBytes(valueBytes: number): number {
+export function maxBlockBytes(valueBytes: number): number {
   return valueBytes + Math.ceil(valueBytes / 255) + 16;
 }
 
@@ -59,7 +59,7 @@ export class PreparedDictionary {
 const recent = new Int32Array(1 << VALUE_HASH_BITS);
 let base = 1;
 
-/** Writes the block of `value` to `target`, which has room for {@link mostBlockBytes}, from `start` on; returns where it ends. */
+/** Writes the block of `value` to `target`, which has room for {@link maxBlockBytes}, from `start` on; returns where it ends. */
 export function writeBlock(
   value: Uint8Array,
   { bytes: dictionary, places }: PreparedDictionary,

@@ -8,12 +8,12 @@
  */
 import { MalformedBytes } from '../base/byte-reader.js';
 import { InvariantViolation } from '../base/assert.js';
-import { mostBlockBytes, PreparedDictionary, readBlock, writeBlock } from './lz-block.js';
+import { maxBlockBytes, PreparedDictionary, readBlock, writeBlock } from './lz-block.js';
 
 /** Shorter values gain nothing beside their record. */
 const LEAST_BYTES = 64;
 /** Longer ones would hold up others. */
-export const MOST_PACKED_VALUE_BYTES = 64 * 1024;
+export const MAX_PACKED_VALUE_BYTES = 64 * 1024;
 /** A value that keeps more than this of its length stays as it is. */
 const MOST_SHARE = 0.9;
 const HEADER_BYTES = 8;
@@ -60,7 +60,7 @@ export class ValuePacker {
     const dictionary = this.dictionaries.get(this.openNumber);
     const { length } = value;
     if (dictionary === undefined || !isWorthPacking(length) || isPackedAlready(value)) return undefined;
-    const most = HEADER_BYTES + mostBlockBytes(length);
+    const most = HEADER_BYTES + maxBlockBytes(length);
     if (this.scratch.length < most) this.scratch = new Uint8Array(2 * most);
     const { scratch } = this;
     const end = writeBlock(
@@ -88,7 +88,7 @@ export class ValuePacker {
 
 /** By its length alone. */
 export function isWorthPacking(valueBytes: number): boolean {
-  return valueBytes >= LEAST_BYTES && valueBytes <= MOST_PACKED_VALUE_BYTES;
+  return valueBytes >= LEAST_BYTES && valueBytes <= MAX_PACKED_VALUE_BYTES;
 }
 
 /** With which dictionary the value is packed that begins at `start`. */
@@ -99,7 +99,7 @@ export function dictionaryOf(bytes: Uint8Array, start: number): number {
 /** Length of the value that is packed there. Throws MalformedBytes for more than is ever packed. */
 export function packedLength(bytes: Uint8Array, start: number): number {
   const length = readVarint(bytes, afterVarint(bytes, start));
-  if (length > MOST_PACKED_VALUE_BYTES) throw new MalformedBytes(`a packed value of ${length} bytes`);
+  if (length > MAX_PACKED_VALUE_BYTES) throw new MalformedBytes(`a packed value of ${length} bytes`);
   return length;
 }
 

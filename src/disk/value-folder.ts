@@ -6,7 +6,7 @@
 import { closeSync, constants, fdatasyncSync, fstatSync, openSync, readSync, write } from 'node:fs';
 import { mkdir, open, rename, rm, stat, statfs, type FileHandle } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { setImmediate as nextTurn } from 'node:timers/promises';
+import { setImmediate as nextIteration } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { DISK_RULES, type ValueDisk } from '../actors/ecc/disk/value-disk.js';
 import type { ImageSource } from '../replication/image-codec.js';
@@ -81,7 +81,7 @@ export class ValueFolder implements ValueDisk {
       for (let count = 1; ; count++) {
         const step = steps.next();
         if (step.done === true) return step.value;
-        if (count % AT_ONCE === 0) await nextTurn();
+        if (count % AT_ONCE === 0) await nextIteration();
       }
     } finally {
       closeSync(fd);
@@ -162,7 +162,7 @@ export class ValueFolder implements ValueDisk {
   }
 
   /** What is free on its disk, and what its own files take. */
-  async roomBytes(): Promise<number> {
+  async availableBytes(): Promise<number> {
     const freeBytes = freeBytesIn(await statfs(dirname(this.path)));
     const paths = await this.files();
     // One may have gone meanwhile.
@@ -250,7 +250,7 @@ const writeTo = promisify(write);
 
 /** A disk that fills takes a part, and says why only when it is given the rest. */
 async function writeAll(file: FileHandle, bytes: Uint8Array, offset: number): Promise<void> {
-  if (bytes.length === 0) await nextTurn();
+  if (bytes.length === 0) await nextIteration();
   for (let done = 0; done < bytes.length;) {
     done += (await writeTo(file.fd, bytes, done, bytes.length - done, offset + done)).bytesWritten;
   }

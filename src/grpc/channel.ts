@@ -48,7 +48,7 @@ export function channelOptions(maxMessageBytes: number): ChannelOptions {
 }
 
 export function openChannel(address: string, maxMessageBytes: number, dialer: Dialer = PLAIN): Client {
-  const obstacle = { told: '' };
+  const obstacle = { reason: '' };
   const client = new Client(
     targetOf(address),
     credentialsOf(dialer, address, obstacle),
@@ -62,10 +62,10 @@ const WANTS_TLS =
   'it ends connections without a word, as a port does that wants TLS: name the authority of the nodes, with --tls-ca FILE or the option `tls`';
 
 /** What has kept the channels of this process from a connection, last. */
-const obstacles = new WeakMap<Client, { told: string }>();
+const obstacles = new WeakMap<Client, { reason: string }>();
 
 /** grpc-js makes the connection, and `dialer` makes it safe: it knows what to show, and to which nodes no TLS can be spoken yet. */
-function credentialsOf(dialer: Dialer, address: string, obstacle: { told: string }): ChannelCredentials {
+function credentialsOf(dialer: Dialer, address: string, obstacle: { reason: string }): ChannelCredentials {
   const own = credentials.createInsecure();
   const { host = '', port = 0 } = parseAddress(address) ?? {};
   const { callHeaders = {} } = dialer;
@@ -75,15 +75,15 @@ function credentialsOf(dialer: Dialer, address: string, obstacle: { told: string
   const connector: ReturnType<ChannelCredentials['_createSecureConnector']> = {
     connect: async (socket) => {
       socket.once('close', () => {
-        if (socket.bytesRead === 0) obstacle.told = WANTS_TLS;
+        if (socket.bytesRead === 0) obstacle.reason = WANTS_TLS;
       });
       const safe = await dialer.secure(socket, host, port, ['h2']).catch((error: unknown) => {
-        obstacle.told = `no safe connection: ${reasonOf(error)}`;
+        obstacle.reason = `no safe connection: ${reasonOf(error)}`;
         throw error;
       });
       if (safe !== socket) {
         const onEnded = (): void => {
-          if (safe.bytesRead === 0) obstacle.told = whyRefused(dialer);
+          if (safe.bytesRead === 0) obstacle.reason = whyRefused(dialer);
         };
         // What fails is told before the connection has closed.
         safe.once('error', onEnded).once('close', onEnded);
@@ -121,8 +121,8 @@ export class SilentAddress extends DcacheError {
 
 /** Why a channel has no connection, if more is known than that nobody answers. */
 export function whyUnsafe(client: Client, address: string): UnsafeAddress | undefined {
-  const told = obstacles.get(client)?.told ?? '';
-  return told === '' ? undefined : new UnsafeAddress(address, told);
+  const reason = obstacles.get(client)?.reason ?? '';
+  return reason === '' ? undefined : new UnsafeAddress(address, reason);
 }
 
 /**

@@ -17,13 +17,13 @@ import { errorFields, type Logger } from '../base/log.js';
 import type { GroupLossReport } from '../cluster/loss-report.js';
 import type { MapReport } from '../cluster/map-report.js';
 import type { Role } from '../cluster/users.js';
-import { type Access, type Identity, Visitor } from '../service/access.js';
+import { type Access, type Identity, AuthContext } from '../service/access.js';
 import { type NodeActivity, visibleTo } from '../reports/activity/node-activity.js';
 import type { Connected } from '../reports/activity/connected-clients.js';
 import type { ClusterAdmin } from '../service/cluster-admin.js';
 import type { ClusterReport, EccNodeReport, NodeReport } from '../reports/cluster-report.js';
 import type { PubSub } from '../links/pubsub/pubsub.js';
-import { visitorWith } from '../security/basic-login.js';
+import { authContextWith } from '../security/basic-login.js';
 import { OPEN_PORT, type PortGuard } from '../security/port-guard.js';
 import { ClientLinks } from '../links/forwarding/client-links.js';
 import { createGrpcServer } from './channel.js';
@@ -126,7 +126,7 @@ export class ClientServer {
         this.serve(kind, answer, async () => {
           const value = decodeRequest<unknown>(KvDefinition.methods[kind].requestType, call.request);
           const request = { $case: kind, value } as RequestOf<Kind>; // one union member, by construction
-          return replyMessage(kind, await this.execute(request, await this.visitorOf(call), call));
+          return replyMessage(kind, await this.execute(request, await this.authContextOf(call), call));
         });
 
     this.server.addService(undecodedDefinition(KvDefinition), {
@@ -144,7 +144,7 @@ export class ClientServer {
       count: kv('count'),
       flush: kv('flush'),
       session: (call: ServerDuplexStream<Buffer, SessionResponse>) => {
-        this.admit(call, (visitor) => this.openSession(call, visitor));
+        this.admit(call, (authContext) => this.openSession(call, authContext));
       },
     });
   }
@@ -155,27 +155,27 @@ export class ClientServer {
       <Request, Response>(
         rpc: string,
         role: Role,
-        work: (request: Request, visitor: Visitor | undefined) => Promise<Response>,
+        work: (request: Request, authContext: AuthContext | undefined) => Promise<Response>,
       ): Unary<Request, Response> =>
       (call, answer) =>
         this.serve(rpc, answer, () =>
           this.service.counts.run(rpc, async () => {
             // How the cluster is can be asked even where nobody leads it.
             const isAsked = this.service.access.isKnown || role !== 'read';
-            const visitor = isAsked ? await this.visitorOf(call) : undefined;
-            visitor?.may(role);
-            return work(call.request, visitor);
+            const authContext = isAsked ? await this.authContextOf(call) : undefined;
+            authContext?.may(role);
+            return work(call.request, authContext);
           }),
         );
 
     this.server.addService(serviceDefinition(ClusterDefinition), {
       status: cluster('status', 'read', async () => writeClusterReport(await admin.clusterReport())),
       nodeStatus: cluster('node-status', 'read', async () => writeNodeReport(await admin.nodeReport())),
-      activity: cluster('activity', 'read', async ({ withinMs }: ActivityRequest, visitor) => ({
-        nodes: (await admin.clusterActivity(withinMs)).map((node) => writeActivity(visibleTo(visitor, node))),
+      activity: cluster('activity', 'read', async ({ withinMs }: ActivityRequest, authContext) => ({
+        nodes: (await admin.clusterActivity(withinMs)).map((node) => writeActivity(visibleTo(authContext, node))),
       })),
-      nodeActivity: cluster('node-activity', 'read', ({ withinMs }: NodeActivityRequest, visitor) =>
-        Promise.resolve(writeActivity(visibleTo(visitor, admin.nodeActivity(withinMs)))),
+      nodeActivity: cluster('node-activity', 'read', ({ withinMs }: NodeActivityRequest, authContext) =>
+        Promise.resolve(writeActivity(visibleTo(authContext, admin.nodeActivity(withinMs)))),
       ),
       map: cluster('map', 'read', () => Promise.resolve(writeMap(admin.clusterMap()))),
       addNode: cluster('add-node', 'admin', async ({ nodeId }: AddNodeRequest) => {
@@ -221,8 +221,8 @@ export class ClientServer {
         Promise.resolve({ text: admin.findScript(digest) }),
       ),
       scrub: (call: ServerWritableStream<ScrubRequest, ScrubResponse>) => {
-        this.admit(call, (visitor) => {
-          visitor.may('admin');
+        this.admit(call, (authContext) => {
+          authContext.may('admin');
           serveScrub(admin, call);
         });
       },
@@ -232,27 +232,32 @@ export class ClientServer {
   get clients(): readonly Connected[] {
     return [...this.sessions]
       .filter(({ isOfClient }) => isOfClient)
-      .map(({ visitor }) => ({ from: visitor.from, protocol: 'gRPC', user: visitor.user?.name ?? '', listening: 0 }));
+      .map(({ authContext }) => ({
+        from: authContext.from,
+        protocol: 'gRPC',
+        user: authContext.user?.name ?? '',
+        listening: 0,
+      }));
   }
 
-  private openSession(call: ServerDuplexStream<Buffer, SessionResponse>, visitor: Visitor): void {
+  private openSession(call: ServerDuplexStream<Buffer, SessionResponse>, authContext: AuthContext): void {
     const { service, budgets, linkPeer, logger } = this;
-    const session = new SessionServer({ call, visitor, service, budgets, linkPeer, logger });
+    const session = new SessionServer({ call, authContext, service, budgets, linkPeer, logger });
     this.sessions.add(session);
     call.once('close', () => this.sessions.delete(session));
   }
 
-  private visitorOf(call: ServerUnaryCall<unknown, unknown> | StreamCall): Visitor | Promise<Visitor> {
-    return visitorOf(this.service.access, identityOf(this.server, call), call);
+  private authContextOf(call: ServerUnaryCall<unknown, unknown> | StreamCall): AuthContext | Promise<AuthContext> {
+    return authContextOf(this.service.access, identityOf(this.server, call), call);
   }
 
   /** Begins a call that is a stream, or ends it with what keeps its caller from it. */
-  private admit(call: StreamCall, begin: (visitor: Visitor) => void): void {
+  private admit(call: StreamCall, begin: (authContext: AuthContext) => void): void {
     const refuse = (error: unknown): void => void call.emit('error', toGrpcStatus(asDcacheError(error)));
     try {
-      const visitor = this.visitorOf(call);
-      if (visitor instanceof Visitor) begin(visitor);
-      else visitor.then(begin).catch(refuse);
+      const authContext = this.authContextOf(call);
+      if (authContext instanceof AuthContext) begin(authContext);
+      else authContext.then(begin).catch(refuse);
     } catch (error) {
       refuse(error);
     }
@@ -260,11 +265,11 @@ export class ClientServer {
 
   private async execute(
     request: WireRequest,
-    visitor: Visitor,
+    authContext: AuthContext,
     call: ServerUnaryCall<unknown, unknown>,
   ): Promise<WireReply> {
-    visitor.checkConnection(false);
-    const reply = await this.service.execute(visitor, readRequest(request), timeoutOf(call), false);
+    authContext.checkConnection(false);
+    const reply = await this.service.execute(authContext, readRequest(request), timeoutOf(call), false);
     assert(reply.type !== 'pinned', 'a unary get does not ask for a pinned value');
     return writeReply(reply);
   }
@@ -298,11 +303,11 @@ interface Call {
 }
 
 /** Throws, or rejects with, NOT_AUTHENTICATED. */
-function visitorOf(access: Access, identity: Identity, call: Call): Visitor | Promise<Visitor> {
+function authContextOf(access: Access, identity: Identity, call: Call): AuthContext | Promise<AuthContext> {
   const [authorization] = call.metadata.get('authorization');
   // The port of a caller is another one each time.
   const from = call.getPeer().replace(/:\d+$/, '');
-  return visitorWith(access, { identity, from, authorization: authorization?.toString() });
+  return authContextWith(access, { identity, from, authorization: authorization?.toString() });
 }
 
 /** Reports about the cluster as messages. What a client gets is the message itself, whose type fits that of the report. */

@@ -13,7 +13,7 @@ import type { Address } from '../base/address.js';
 import { ByteReader, MalformedBytes } from '../base/byte-reader.js';
 import { reasonOf } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
-import type { Speaker } from '../cluster/speaker.js';
+import type { NodeIdentity } from '../cluster/speaker.js';
 import { readPeerMessage, writePeerMessage } from '../raft/message-codec.js';
 import type { PeerMessage } from '../raft/messages.js';
 import { Connection, type ConnectionListener, type ConnectionTimings } from '../links/data/connection.js';
@@ -23,10 +23,10 @@ import { lookupHost } from '../links/host-names.js';
 import type { Dialer } from '../security/dialer.js';
 import { readControlMessage, writeControlMessage } from './control-messages.js';
 import * as wire from './generated/dcache/v1/raft.js';
-import { readSpeaker, senderOf } from './peer-messages.js';
+import { readNodeIdentity, senderOf } from './peer-messages.js';
 
 /** A peer that is gone without a word is given up after four pulses. */
-const TIMINGS: ConnectionTimings = { pulseMs: 1_000, greetingMs: 2_000 };
+const TIMINGS: ConnectionTimings = { keepaliveMs: 1_000, greetingMs: 2_000 };
 const END = 0;
 const RAFT = 1;
 const CONTROL = 2;
@@ -44,7 +44,7 @@ export interface Lane {
   close(): void;
 }
 
-export class SendingEnd implements Lane, ConnectionListener {
+export class ControlSendQueue implements Lane, ConnectionListener {
   /** Resolves when the link has come about, or has ended. */
   readonly made: Promise<void>;
   onBroken: (cause: string) => void = () => undefined;
@@ -52,7 +52,7 @@ export class SendingEnd implements Lane, ConnectionListener {
   private readonly frames = new ControlFrames('messages');
   private onMade: () => void = () => undefined;
 
-  constructor(address: Address, speaker: Speaker, dialer: Dialer) {
+  constructor(address: Address, speaker: NodeIdentity, dialer: Dialer) {
     this.made = new Promise((resolve) => (this.onMade = resolve));
     this.connection = new Connection(
       (onread) => dialer.connect({ ...address, onread, lookup: lookupHost }),
@@ -74,12 +74,12 @@ export class SendingEnd implements Lane, ConnectionListener {
   }
 
   send(message: PeerMessage): void {
-    this.makeRoom();
+    this.makeSpace();
     this.frames.add(message);
   }
 
   sendControl(message: ControlMessage): void {
-    this.makeRoom();
+    this.makeSpace();
     this.frames.addControl(message);
   }
 
@@ -99,7 +99,7 @@ export class SendingEnd implements Lane, ConnectionListener {
     this.onBroken(cause);
   }
 
-  private makeRoom(): void {
+  private makeSpace(): void {
     const { bytes } = this.frames;
     if (bytes === 0) eventLoopScheduler.whenGathered(this.flush);
     else if (bytes >= FULL_BYTES) this.flush();
@@ -110,7 +110,7 @@ export class SendingEnd implements Lane, ConnectionListener {
   };
 }
 
-export interface HearingParts {
+export interface ControlReceiverDeps {
   /** Throws while nobody listens. */
   handler(): PeerHandler;
   /** Why the link is being ended: its sender is not listened to, or not understood. */
@@ -119,13 +119,13 @@ export interface HearingParts {
 }
 
 /** Whether this node listens to the sender is asked with every read, since he may be taken out of the cluster meanwhile. */
-export class HearingEnd implements ConnectionListener {
+export class ControlReceiver implements ConnectionListener {
   private readonly connection: Connection;
-  private readonly parts: HearingParts;
-  private speaker: Speaker | undefined;
+  private readonly deps: ControlReceiverDeps;
+  private speaker: NodeIdentity | undefined;
 
-  constructor(socket: Socket, parts: HearingParts) {
-    this.parts = parts;
+  constructor(socket: Socket, deps: ControlReceiverDeps) {
+    this.deps = deps;
     this.connection = new Connection(socket, TIMINGS, eventLoopScheduler, this);
     this.connection.maxPayloadBytes = MAX_SPEAKER_BYTES;
   }
@@ -144,19 +144,19 @@ export class HearingEnd implements ConnectionListener {
       }
     } catch (error) {
       this.close();
-      this.parts.onRefused(error);
+      this.deps.onRefused(error);
     }
     return !isKept;
   }
 
   onClosed(): void {
-    this.parts.onOver();
+    this.deps.onOver();
   }
 
   private welcome(payload: Uint8Array): void {
     const { connection } = this;
-    const speaker = readSpeaker(decoded(wire.Speaker, new ByteReader(payload)));
-    this.parts.handler().admitSpeaker(speaker);
+    const speaker = readNodeIdentity(decoded(wire.Speaker, new ByteReader(payload)));
+    this.deps.handler().admitPeer(speaker);
     this.speaker = speaker;
     connection.maxPayloadBytes = LIMITS.maxPeerMessageBytes + FULL_BYTES;
     connection.send(WELCOME);
@@ -164,9 +164,9 @@ export class HearingEnd implements ConnectionListener {
   }
 
   /** Returns whether something goes on looking at `payload`. */
-  private hear(speaker: Speaker, payload: Uint8Array): boolean {
-    const handler = this.parts.handler();
-    handler.admitSpeaker(speaker);
+  private hear(speaker: NodeIdentity, payload: Uint8Array): boolean {
+    const handler = this.deps.handler();
+    handler.admitPeer(speaker);
     const { messages, control } = controlFrameIn(payload);
     if (messages.length > 0) handler.onPeerMessages(messages);
     for (const message of control) handler.onControl(senderOf(speaker), message);

@@ -9,7 +9,7 @@ import { isIncarnation, isNodeId, type Incarnation, type NodeId } from '../base/
 import { LIMITS } from '../base/limits.js';
 import type { GroupMember } from '../cluster/cluster-map.js';
 import type { Directory, NodeEndpoints } from '../cluster/discovery/directory.js';
-import type { GroupTrouble, Heartbeat, HeartbeatReply } from '../cluster/heartbeat.js';
+import type { UnavailableGroup, Heartbeat, HeartbeatReply } from '../cluster/heartbeat.js';
 import type { Declaration } from '../cluster/map-commands.js';
 import type * as wire from './generated/dcache/v1/raft.js';
 
@@ -125,10 +125,14 @@ function writeReply(reply: HeartbeatReply): wire.HeartbeatReply {
 }
 
 function readReply(reply: wire.HeartbeatReply): HeartbeatReply {
-  return { ...reply, incarnation: readIncarnation(reply.incarnation), troubles: reply.troubles.map(readTrouble) };
+  return {
+    ...reply,
+    incarnation: readIncarnation(reply.incarnation),
+    troubles: reply.troubles.map(readUnavailableGroup),
+  };
 }
 
-function readTrouble(trouble: wire.GroupTrouble): GroupTrouble {
+function readUnavailableGroup(trouble: wire.GroupTrouble): UnavailableGroup {
   return { ...trouble, over: trouble.over.map(readNodeId), silent: trouble.silent.map(readNodeId) };
 }
 

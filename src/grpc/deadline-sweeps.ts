@@ -5,7 +5,7 @@ import { nowMs, setImmediate, setTimeout } from '../system/real-timers.js';
 const SWEEP_MS = 20;
 const SWEEP_SHARE = 10;
 
-export interface DeadlineSweepsParts {
+export interface DeadlineSweepsDeps {
   /** When an answer was read last. */
   readonly heardAtMs: () => number;
   /** Gives up what is over by then. Returns whether there is anything left. */
@@ -13,17 +13,17 @@ export interface DeadlineSweepsParts {
 }
 
 export class DeadlineSweeps {
-  private readonly parts: DeadlineSweepsParts;
-  private isUnderWay = false;
+  private readonly deps: DeadlineSweepsDeps;
+  private isInProgress = false;
 
-  constructor(parts: DeadlineSweepsParts) {
-    this.parts = parts;
+  constructor(deps: DeadlineSweepsDeps) {
+    this.deps = deps;
   }
 
   /** Goes on until there is nothing left. */
   begin(pauseMs = SWEEP_MS): void {
-    if (this.isUnderWay) return;
-    this.isUnderWay = true;
+    if (this.isInProgress) return;
+    this.isInProgress = true;
     const dueMs = nowMs() + pauseMs;
     setTimeout(() => {
       const lateMs = nowMs() - dueMs;
@@ -34,19 +34,19 @@ export class DeadlineSweeps {
 
   /** The program was busy, and answers may have come meanwhile that nobody has read: they are, before anything is given up. */
   private readOn(untilMs: number): void {
-    const heardAtMs = this.parts.heardAtMs();
+    const heardAtMs = this.deps.heardAtMs();
     // The second one: the answers of a turn may be handed on in the next.
     setImmediate(() =>
       setImmediate(() => {
-        if (this.parts.heardAtMs() > heardAtMs && nowMs() < untilMs) this.readOn(untilMs);
+        if (this.deps.heardAtMs() > heardAtMs && nowMs() < untilMs) this.readOn(untilMs);
         else this.sweep();
       }),
     );
   }
 
   private sweep(): void {
-    this.isUnderWay = false;
+    this.isInProgress = false;
     const now = nowMs();
-    if (this.parts.sweep(now)) this.begin(Math.max(SWEEP_MS, (nowMs() - now) * SWEEP_SHARE));
+    if (this.deps.sweep(now)) this.begin(Math.max(SWEEP_MS, (nowMs() - now) * SWEEP_SHARE));
   }
 }

@@ -46,7 +46,7 @@ export function writeReply(reply: WholeReply): WireReply {
       };
     case 'transaction': {
       const replies = (reply.replies ?? []).map((part) => ({ id: 0, reply: writeReply(part), valueBytes: 0 }));
-      return { $case: 'transaction', value: { applied: reply.replies !== null, replies, told: reply.told } };
+      return { $case: 'transaction', value: { applied: reply.replies !== null, replies, told: reply.encodedReply } };
     }
     case 'scan': {
       const entries = reply.entries.map(({ of, ...entry }) => {
@@ -127,7 +127,7 @@ export function readReply(wire: WireReply | undefined): WholeReply {
       return {
         type: 'transaction',
         replies: applied ? replies.map(readPart) : null,
-        ...(told === undefined ? {} : { told }),
+        ...(told === undefined ? {} : { encodedReply: told }),
       };
     }
     case 'scan': {

@@ -5,13 +5,13 @@ import { EMPTY_BYTES } from '../base/bytes.js';
 import { DcacheError } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
 import { isOfVersion2 } from '../store/commands/commands.js';
-import { decodeChange, decodeQuestion, encodeChange, encodeQuestion } from '../store/hashes/hash-codec.js';
+import { decodeChange, decodeFieldQuery, encodeChange, encodeFieldQuery } from '../store/hashes/hash-codec.js';
 import {
   ALWAYS,
   FOREVER,
   LIFETIME_CONDITIONS,
   type Condition,
-  type HashQuestion,
+  type FieldQuery,
   type KvRequest,
   type Lifetime,
   type LifetimeCondition,
@@ -39,7 +39,7 @@ export function readRequest(wire: WireRequest | undefined): KvRequest {
         ...{ type: 'get', key },
         ...(range === undefined ? {} : { range }),
         ...(notesMiss === true ? { notesMiss } : {}),
-        ...(hash === undefined ? {} : { hash: readWhole(hash, decodeQuestion) }),
+        ...(hash === undefined ? {} : { hash: readWhole(hash, decodeFieldQuery) }),
       };
     }
     case 'set':
@@ -245,8 +245,8 @@ function writeFields(request: KvRequest): WireRequest {
   }
 }
 
-function writtenQuestion(question: HashQuestion): Uint8Array {
-  return written((writer) => encodeQuestion(writer, question));
+function writtenQuestion(question: FieldQuery): Uint8Array {
+  return written((writer) => encodeFieldQuery(writer, question));
 }
 
 function written(write: (writer: ByteWriter) => void): Uint8Array {

@@ -1,25 +1,30 @@
 /** The calls of the Raft service, as a client makes them. */
 import type { Client, ClientWritableStream, requestCallback } from '@grpc/grpc-js';
 import type { JoinAnswer } from '../actors/control/ports.js';
-import type { Speaker } from '../cluster/speaker.js';
+import type { NodeIdentity } from '../cluster/speaker.js';
 import { RaftDefinition, type MessagesReply, type RaftMessages } from './generated/dcache/v1/raft.js';
-import { readJoinAnswer, readSpeaker } from './peer-messages.js';
+import { readJoinAnswer, readNodeIdentity } from './peer-messages.js';
 import { serviceDefinition } from './service-definition.js';
 import { callUnary } from './unary.js';
 
 const METHODS = serviceDefinition(RaftDefinition);
 
 /** Who listens there. Rejects with a DcacheError. */
-export async function greetPeer(client: Client, address: string, self: Speaker, timeoutMs: number): Promise<Speaker> {
+export async function greetPeer(
+  client: Client,
+  address: string,
+  self: NodeIdentity,
+  timeoutMs: number,
+): Promise<NodeIdentity> {
   const { speaker } = await callUnary(client, METHODS.hello, { speaker: self }, { peer: address, timeoutMs });
-  return readSpeaker(speaker);
+  return readNodeIdentity(speaker);
 }
 
 /** Rejects with a DcacheError. */
 export async function joinThrough(
   client: Client,
   address: string,
-  self: Speaker,
+  self: NodeIdentity,
   replaces: boolean,
   timeoutMs: number,
 ): Promise<JoinAnswer> {

@@ -10,12 +10,12 @@ import { parseAddress } from '../base/address.js';
 import { asDcacheError, DcacheError, UnsafeAddress, type ErrorCode } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
 import { CONTROL_LINKS_CLUSTER_VERSION } from '../cluster/cluster-version.js';
-import type { Speaker } from '../cluster/speaker.js';
+import type { NodeIdentity } from '../cluster/speaker.js';
 import { encodePeerMessage } from '../raft/message-codec.js';
 import type { PeerMessage } from '../raft/messages.js';
 import type { Dialer } from '../security/dialer.js';
 import { openChannel, whyUnsafe } from './channel.js';
-import { type Lane, SendingEnd } from './control-link.js';
+import { type Lane, ControlSendQueue } from './control-link.js';
 import { writeControlMessage } from './control-messages.js';
 import type { RaftMessages } from './generated/dcache/v1/raft.js';
 import { greetPeer, openMessageStream } from './peer-calls.js';
@@ -46,7 +46,7 @@ export interface PeerPauses {
 export const PEER_PAUSES: PeerPauses = { firstMs: 50, longestMs: 1_000 };
 
 export interface PeerLinkListener {
-  speaker(): Speaker;
+  speaker(): NodeIdentity;
   onConnected(peer: PeerAddress): void;
   /** The connection broke, or could not be made. */
   onBroken(peer: PeerAddress): void;
@@ -110,7 +110,7 @@ export class PeerLink {
    * That life of the peer has greeted this node, so it can be reached: the pause is over. For one life only once in the longest pause, or
    * two ends that refuse each other's messages would drive each other on.
    */
-  hurry(incarnation: number): void {
+  resetBackoff(incarnation: number): void {
     if (this.retry === undefined) return;
     const nowMs = performance.now();
     const { hurried } = this;
@@ -149,7 +149,7 @@ export class PeerLink {
     }
   }
 
-  private checkIdentity(other: Speaker): void {
+  private checkIdentity(other: NodeIdentity): void {
     if (other.raftId === this.peer.raftId) return;
     const { nodeId, raftId, controlAddress } = this.peer;
     const found =
@@ -167,7 +167,7 @@ export class PeerLink {
     const { controlAddress } = this.peer;
     const address = parseAddress(controlAddress);
     if (address === undefined) return undefined;
-    const open = (): SendingEnd => new SendingEnd(address, this.listener.speaker(), this.dialer);
+    const open = (): ControlSendQueue => new ControlSendQueue(address, this.listener.speaker(), this.dialer);
     const lanes = { urgent: open(), bulk: open() };
     const links = Object.values(lanes);
     this.opened = links;
@@ -184,7 +184,7 @@ export class PeerLink {
   }
 
   private openStreams(client: Client): Lanes {
-    const speaker = (): Speaker => this.listener.speaker();
+    const speaker = (): NodeIdentity => this.listener.speaker();
     const open = (): Lane => new StreamLane(client, speaker, (error) => this.onBroken(client, error));
     const lanes = { urgent: open(), bulk: open() };
     this.opened = Object.values(lanes);
@@ -229,11 +229,11 @@ export class PeerLink {
 class StreamLane implements Lane {
   unsentBytes = 0;
   private readonly stream: ClientWritableStream<RaftMessages>;
-  private readonly speaker: () => Speaker;
+  private readonly speaker: () => NodeIdentity;
   private readonly messages: Uint8Array[] = [];
   private readonly control: ControlMessage[] = [];
 
-  constructor(client: Client, speaker: () => Speaker, onBroken: (error: Error) => void) {
+  constructor(client: Client, speaker: () => NodeIdentity, onBroken: (error: Error) => void) {
     this.speaker = speaker;
     this.stream = openMessageStream(client, (error: Error | null) => {
       onBroken(error ?? new DcacheError('UNREACHABLE', 'the peer ended the stream'));

@@ -2,14 +2,14 @@
 import { DcacheError } from '../base/errors.js';
 import { isIncarnation, isMode, isNodeId, isRaftId } from '../base/ids.js';
 import { FIRST_CLUSTER_VERSION } from '../cluster/cluster-version.js';
-import type { Speaker } from '../cluster/speaker.js';
+import type { NodeIdentity } from '../cluster/speaker.js';
 import type { ControlSender, JoinAnswer } from '../actors/control/ports.js';
 import type { JoinResponse, Speaker as WireSpeaker } from './generated/dcache/v1/raft.js';
 
 const MAX_TEXT = 512;
 
 /** Throws INVALID_ARGUMENT when there is no speaker or it is malformed. */
-export function readSpeaker(wire: WireSpeaker | undefined): Speaker {
+export function readNodeIdentity(wire: WireSpeaker | undefined): NodeIdentity {
   if (wire === undefined) throw malformed('the first message of a stream names its sender');
   const { nodeId, mode, raftId } = wire;
   if (!isNodeId(nodeId)) throw malformed('malformed node id');
@@ -34,7 +34,7 @@ export function readSpeaker(wire: WireSpeaker | undefined): Speaker {
 }
 
 /** Throws INVALID_ARGUMENT when nobody could answer it. */
-export function senderOf({ nodeId, raftId, incarnation }: Speaker): ControlSender {
+export function senderOf({ nodeId, raftId, incarnation }: NodeIdentity): ControlSender {
   if (!isIncarnation(incarnation)) throw malformed('malformed incarnation');
   return { nodeId, raftId, incarnation };
 }

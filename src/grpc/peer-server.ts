@@ -7,11 +7,11 @@ import { asDcacheError, DcacheError } from '../base/errors.js';
 import { MalformedBytes } from '../base/byte-reader.js';
 import { LIMITS } from '../base/limits.js';
 import { errorFields, type Logger } from '../base/log.js';
-import type { Speaker } from '../cluster/speaker.js';
+import type { NodeIdentity } from '../cluster/speaker.js';
 import { decodePeerMessage } from '../raft/message-codec.js';
 import { OPEN_PORT, type PortGuard } from '../security/port-guard.js';
 import { createGrpcServer } from './channel.js';
-import { HearingEnd } from './control-link.js';
+import { ControlReceiver } from './control-link.js';
 import { readControlMessage } from './control-messages.js';
 import { bindGrpcServer, closeGrpcServer, hangUpGrpcServer } from './server-connections.js';
 import {
@@ -25,7 +25,7 @@ import {
   type SnapshotPiece,
   type SnapshotReply,
 } from './generated/dcache/v1/raft.js';
-import { readSpeaker, senderOf, writeJoinAnswer } from './peer-messages.js';
+import { readNodeIdentity, senderOf, writeJoinAnswer } from './peer-messages.js';
 import { serviceDefinition } from './service-definition.js';
 import { takeSnapshot } from './snapshot-stream.js';
 import { toGrpcStatus } from './status.js';
@@ -37,13 +37,17 @@ export class PeerServer {
   private readonly logger: Logger;
   private readonly guard: PortGuard;
   /** Somebody who is listened to has greeted this node. */
-  private readonly onGreeted: (speaker: Speaker) => void;
+  private readonly onGreeted: (speaker: NodeIdentity) => void;
   private handler: PeerHandler | undefined;
   /** Ends one open stream of messages each. */
   private readonly streams = new Set<(error: DcacheError) => void>();
-  private readonly links = new Set<HearingEnd>();
+  private readonly links = new Set<ControlReceiver>();
 
-  constructor(logger: Logger, onGreeted: (speaker: Speaker) => void = () => undefined, guard: PortGuard = OPEN_PORT) {
+  constructor(
+    logger: Logger,
+    onGreeted: (speaker: NodeIdentity) => void = () => undefined,
+    guard: PortGuard = OPEN_PORT,
+  ) {
     this.guard = guard;
     this.logger = logger;
     this.onGreeted = onGreeted;
@@ -54,7 +58,7 @@ export class PeerServer {
       join: (call: ServerUnaryCall<JoinRequest, JoinResponse>, answer: sendUnaryData<JoinResponse>) =>
         this.answer(answer, async () => {
           const { speaker, replaces } = call.request;
-          return writeJoinAnswer(await this.ready().onJoinRequest(readSpeaker(speaker), replaces));
+          return writeJoinAnswer(await this.ready().onJoinRequest(readNodeIdentity(speaker), replaces));
         }),
       messages: (call: ServerReadableStream<RaftMessages, MessagesReply>, answer: sendUnaryData<MessagesReply>) =>
         this.takeMessages(call, answer),
@@ -88,7 +92,7 @@ export class PeerServer {
   }
 
   private takeLink(socket: Socket): void {
-    const link: HearingEnd = new HearingEnd(socket, {
+    const link: ControlReceiver = new ControlReceiver(socket, {
       handler: () => this.ready(),
       // Who is not listened to hears why when he greets again.
       onRefused: (error) => {
@@ -107,8 +111,8 @@ export class PeerServer {
 
   private greet(request: HelloRequest): HelloResponse['speaker'] {
     const handler = this.ready();
-    const speaker = readSpeaker(request.speaker);
-    handler.admitSpeaker(speaker);
+    const speaker = readNodeIdentity(request.speaker);
+    handler.admitPeer(speaker);
     this.onGreeted(speaker);
     return handler.speaker();
   }
@@ -138,7 +142,7 @@ export class PeerServer {
     call: ServerReadableStream<RaftMessages, MessagesReply>,
     answer: sendUnaryData<MessagesReply>,
   ): void {
-    let speaker: Speaker | undefined;
+    let speaker: NodeIdentity | undefined;
     const end = (error?: unknown): void => {
       if (!this.streams.delete(end)) return;
       if (error === undefined) answer(null, {});
@@ -148,8 +152,8 @@ export class PeerServer {
     call.on('data', (batch: RaftMessages) => {
       if (!this.streams.has(end)) return;
       try {
-        speaker ??= readSpeaker(batch.speaker);
-        this.ready().admitSpeaker(speaker);
+        speaker ??= readNodeIdentity(batch.speaker);
+        this.ready().admitPeer(speaker);
         if (batch.messages.length > 0) this.ready().onPeerMessages(batch.messages.map(decodePeerMessage));
         const control = [...batch.control.map(decodeControlMessage), ...batch.controlMessages.map(readControlMessage)];
         for (const message of control) if (message) this.ready().onControl(senderOf(speaker), message);

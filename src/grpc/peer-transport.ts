@@ -3,7 +3,7 @@ import type { ControlMessage } from '../actors/control/control-message.js';
 import type { JoinAnswer, PeerAddress, PeerHandler, PeerTransport } from '../actors/control/ports.js';
 import { DcacheError } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
-import type { Speaker } from '../cluster/speaker.js';
+import type { NodeIdentity } from '../cluster/speaker.js';
 import type { PeerMessage, SnapshotMessage } from '../raft/messages.js';
 import { PLAIN, type Dialer } from '../security/dialer.js';
 import { openChannel, whyUnsafe } from './channel.js';
@@ -49,8 +49,8 @@ export class GrpcPeerTransport implements PeerTransport {
   }
 
   /** Somebody has greeted this node, so it need not wait any longer to connect to there. */
-  onGreeted({ raftId, incarnation }: Speaker): void {
-    this.links.get(raftId)?.hurry(incarnation);
+  onGreeted({ raftId, incarnation }: NodeIdentity): void {
+    this.links.get(raftId)?.resetBackoff(incarnation);
   }
 
   connected(): ReadonlyMap<number, string> {
@@ -64,7 +64,7 @@ export class GrpcPeerTransport implements PeerTransport {
     await this.once(address, (client) => streamSnapshot(client, address, this.speaker(), message, pieces));
   }
 
-  hello(controlAddress: string, timeoutMs: number): Promise<Speaker> {
+  hello(controlAddress: string, timeoutMs: number): Promise<NodeIdentity> {
     return this.once(controlAddress, (client) => greetPeer(client, controlAddress, this.speaker(), timeoutMs));
   }
 
@@ -79,7 +79,7 @@ export class GrpcPeerTransport implements PeerTransport {
     this.links.clear();
   }
 
-  private speaker(): Speaker {
+  private speaker(): NodeIdentity {
     if (this.handler === undefined) throw new Error('the transport is used before it serves');
     return this.handler.speaker();
   }

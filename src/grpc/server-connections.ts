@@ -14,7 +14,7 @@ import { createServer, isIP, type AddressInfo, type Server as NetServer, type So
 import { ServerCredentials, type Server } from '@grpc/grpc-js';
 import { parseAddress } from '../base/address.js';
 import { DcacheError } from '../base/errors.js';
-import { STRANGER, type Identity } from '../service/access.js';
+import { UNAUTHENTICATED_IDENTITY, type Identity } from '../service/access.js';
 import { AcceptedSockets } from '../links/accepted-sockets.js';
 import { MARK } from '../links/data/frame.js';
 import { OPEN_PORT, type OnConnection, type PortGuard } from '../security/port-guard.js';
@@ -165,7 +165,7 @@ export async function bindGrpcServer(
 
 /** Who makes that call; a stranger when its connection has ended. */
 export function identityOf(server: Server, call: { getPeer(): string }): Identity {
-  return connections.get(server)?.identityOf(call.getPeer()) ?? STRANGER;
+  return connections.get(server)?.identityOf(call.getPeer()) ?? UNAUTHENTICATED_IDENTITY;
 }
 
 function listenError(error: unknown, address: string, flag: string): DcacheError {

@@ -65,7 +65,7 @@ interface Open {
   readonly deadlineMs: number;
   readonly forwarded: boolean;
   /** Whether all of it has been handed to a connected stream, so that the node may do it. */
-  exposed: boolean;
+  mayHaveApplied: boolean;
   /** Of the pacer, that it was sent in whole; 0: none. */
   batch: number;
   /** Whether it has been announced on the stream, with a large value that is still to be sent. */
@@ -84,7 +84,7 @@ export class SessionClient {
   /** Requests with large values, until the node has said whether it takes pieces, and then until there is room for them. */
   private largeQueue: Open[] = [];
   /** Of `open`, those that the node may know of: at most maxRequestsPerSession. */
-  private told = 0;
+  private sentRequests = 0;
   /** Sum of `largeBytes`: at most maxAnnouncedBytes, or one value. */
   private largeBytes = 0;
   /** When the node said something last. */
@@ -167,7 +167,7 @@ export class SessionClient {
     reject: (error: DcacheError) => void,
   ): void {
     if (this.closed) return reject(new DcacheError('SHUTTING_DOWN', 'the client is closed'));
-    if (signal?.aborted === true) return reject(abortError({ request, exposed: false }));
+    if (signal?.aborted === true) return reject(abortError({ request, mayHaveApplied: false }));
     const id = this.nextId++;
     const startedAtMs = nowMs();
     const open: Open = {
@@ -177,7 +177,7 @@ export class SessionClient {
       startedAtMs,
       deadlineMs: startedAtMs + timeoutMs + GRACE_MS,
       forwarded,
-      exposed: false,
+      mayHaveApplied: false,
       batch: 0,
       announced: false,
       largeBytes: 0,
@@ -239,7 +239,7 @@ export class SessionClient {
       if (!this.connecting && this.queue.length + this.largeQueue.length > 0) void this.connect();
       return;
     }
-    if (this.told === 0 && this.quiet?.isInDoubt() === true) return;
+    if (this.sentRequests === 0 && this.quiet?.isInDoubt() === true) return;
     if (this.pieceBytes !== undefined && this.largeQueue.length > 0) this.admitLarge();
     if (this.queue.length > 0 && this.pacer.mayLeave(Math.min(this.queue.length, this.room)))
       this.writeQueue(this.stream);
@@ -249,7 +249,7 @@ export class SessionClient {
 
   /** How many more requests the node may be told of. */
   private get room(): number {
-    return LIMITS.maxRequestsPerSession - this.told;
+    return LIMITS.maxRequestsPerSession - this.sentRequests;
   }
 
   /** Lets requests with large values join the others, as many as there is room for. */
@@ -283,7 +283,7 @@ export class SessionClient {
       if (!this.open.has(next.id)) continue;
       const value = this.pieceBytes === 0 ? undefined : largeValueOf(next.request);
       bytes += size - (value?.length ?? 0);
-      this.told++;
+      this.sentRequests++;
       batch.push(value === undefined ? this.expose(next) : this.announce(next, value));
     }
     if (taken === this.queue.length) this.queue = [];
@@ -297,7 +297,7 @@ export class SessionClient {
   }
 
   private expose(open: Open): WireKvRequest {
-    open.exposed = true;
+    open.mayHaveApplied = true;
     open.batch = this.pacer.add();
     const { id, timeoutMs, forwarded, request } = open;
     return { id, timeoutMs, forwarded, request: writeRequest(request), valueBytes: 0 };
@@ -325,7 +325,7 @@ export class SessionClient {
     const piece = this.outgoing.next();
     if (piece === undefined) return;
     const open = this.open.get(piece.id);
-    if (piece.isLast && open !== undefined) open.exposed = true;
+    if (piece.isLast && open !== undefined) open.mayHaveApplied = true;
     const { id, data } = piece;
     this.sendingPiece = true;
     const pieces = [{ id, data, givenUp: false }];
@@ -468,7 +468,7 @@ export class SessionClient {
     this.grants = [];
     this.givenUp = [];
     for (const open of [...this.open.values()]) {
-      if (open.exposed || open.announced) this.fail(open, errorFor(open));
+      if (open.mayHaveApplied || open.announced) this.fail(open, errorFor(open));
     }
     this.flushLater();
   }
@@ -479,9 +479,9 @@ export class SessionClient {
   }
 
   private fail(open: Open, error: DcacheError): void {
-    const isUnderWay = this.downloads.has(open.id) || (open.announced && !open.exposed);
+    const isInProgress = this.downloads.has(open.id) || (open.announced && !open.mayHaveApplied);
     if (!this.settle(open)) return;
-    if (isUnderWay) this.forget(open.id);
+    if (isInProgress) this.forget(open.id);
     open.reject(error);
   }
 
@@ -492,7 +492,7 @@ export class SessionClient {
     const isFirst = this.open.delete(open.id);
     if (!isFirst) return false;
     this.pacer.onSettled(open.batch);
-    if (open.exposed || open.announced) this.told--;
+    if (open.mayHaveApplied || open.announced) this.sentRequests--;
     this.largeBytes -= open.largeBytes;
     if (this.largeQueue.length > 0 && open.largeBytes > 0) this.flushLater();
     return true;
@@ -514,9 +514,9 @@ export class SessionClient {
   }
 
   private timeoutOf(open: Open): DcacheError {
-    const hasWaited = !open.exposed && !open.announced && this.stream !== undefined;
+    const hasWaited = !open.mayHaveApplied && !open.announced && this.stream !== undefined;
     if (!hasWaited || this.heardAtMs < open.startedAtMs) return timeoutError(open, this.address, open.timeoutMs);
-    const others = `${this.told} requests to ${this.address} are under way and ${this.queue.length} wait`;
+    const others = `${this.sentRequests} requests to ${this.address} are under way and ${this.queue.length} wait`;
     return new DcacheError('OVERLOADED', `not sent within ${open.timeoutMs} ms: ${others}; ask for less at a time`);
   }
 }

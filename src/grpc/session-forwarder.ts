@@ -37,8 +37,8 @@ export class SessionForwarder implements Forwarder {
     used.usedAtMs = performance.now();
     const { pending } = used.session;
     if (pending >= LIMITS.maxRequestsInFlight) {
-      const underWay = `${pending} requests to ${clientAddress} are under way, the limit is ${LIMITS.maxRequestsInFlight}`;
-      return caller.onFailure(new DcacheError('OVERLOADED', `${underWay}; wait for some of them`));
+      const inProgress = `${pending} requests to ${clientAddress} are under way, the limit is ${LIMITS.maxRequestsInFlight}`;
+      return caller.onFailure(new DcacheError('OVERLOADED', `${inProgress}; wait for some of them`));
     }
     used.session.execute(request, timeoutMs, true).then(
       (reply) => caller.onReply(reply),

@@ -15,7 +15,7 @@ import { requestTimeout, type RpcServer } from '../actors/rpc-server.js';
 import { asDcacheError, DcacheError } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
 import { errorFields, type Logger } from '../base/log.js';
-import { NODE_VISITOR, type Visitor } from '../service/access.js';
+import { NODE_AUTH_CONTEXT, type AuthContext } from '../service/access.js';
 import type { KvAnswer } from '../service/ask.js';
 import { type KvRequest, pinning, releaseReply } from '../store/requests.js';
 import { SessionRequest, type SessionResponse, type KvRequest as WireKvRequest } from './generated/dcache/v1/kv.js';
@@ -28,14 +28,14 @@ import { toGrpcStatus } from './status.js';
 
 type Call = ServerDuplexStream<Buffer, SessionResponse>;
 
-export interface SessionServerParts {
+export interface SessionServerDeps {
   readonly call: Call;
   readonly service: RpcServer;
   /** Of the node. */
   readonly budgets: LargeValueBudgets;
   /** Where this node takes forwarding links, if it does. */
   readonly linkPeer: DataPeer | undefined;
-  readonly visitor: Visitor;
+  readonly authContext: AuthContext;
   readonly logger: Logger;
 }
 
@@ -51,7 +51,7 @@ interface Work {
 }
 
 export class SessionServer {
-  private readonly parts: SessionServerParts;
+  private readonly deps: SessionServerDeps;
   private readonly replies: SessionReplies;
   private readonly uploads: SessionUploads;
   private topologyDue = true;
@@ -70,9 +70,9 @@ export class SessionServer {
   private asksItself = false;
 
   /** Serves the call until either end closes it. */
-  constructor(parts: SessionServerParts) {
-    this.parts = parts;
-    const { call, visitor, service, budgets, linkPeer, logger } = parts;
+  constructor(deps: SessionServerDeps) {
+    this.deps = deps;
+    const { call, authContext, service, budgets, linkPeer, logger } = deps;
     this.replies = new SessionReplies(
       call,
       () => this.takeTopology(),
@@ -81,7 +81,7 @@ export class SessionServer {
     );
     this.uploads = new SessionUploads({
       budgets,
-      check: (request, valueBytes) => service.check(visitor, request, valueBytes),
+      check: (request, valueBytes) => service.check(authContext, request, valueBytes),
       onGrant: (id) => this.replies.addGrant(id),
       onWhole: ({ id, request, forwarded, timeLeftMs, release }) => {
         const work = { id, request, forwarded, timeoutMs: timeLeftMs, release };
@@ -109,13 +109,13 @@ export class SessionServer {
     });
   }
 
-  get visitor(): Visitor {
-    return this.parts.visitor;
+  get authContext(): AuthContext {
+    return this.deps.authContext;
   }
 
   /** Other nodes forward what they are asked, and ask for nothing themselves. */
   get isOfClient(): boolean {
-    return this.asksItself && !this.parts.visitor.isNode;
+    return this.asksItself && !this.deps.authContext.isNode;
   }
 
   /** Answers what has been accepted, accepts nothing more, and ends the session. */
@@ -132,18 +132,18 @@ export class SessionServer {
     try {
       const batch = decodeRequest(SessionRequest, bytes);
       if (batch.clusterId !== '') this.clusterId = batch.clusterId;
-      this.parts.service.checkCluster(this.clusterId);
+      this.deps.service.checkCluster(this.clusterId);
       this.takesPieces ||= batch.takesPieces;
       for (const id of batch.grants) this.replies.onGranted(id);
       for (const { id, givenUp } of batch.pieces) if (givenUp) this.forget(id);
       // He says who he is with each session that he opens.
-      if (this.parts.visitor.mustComeAgain) this.shutDown();
+      if (this.deps.authContext.mustComeAgain) this.shutDown();
       if (this.shuttingDown) return;
       for (const request of batch.requests) this.onRequest(request);
       for (const { id, data, givenUp } of batch.pieces) if (!givenUp) this.uploads.onPiece(id, data);
     } catch (error) {
       this.close();
-      this.parts.call.emit('error', toGrpcStatus(error));
+      this.deps.call.emit('error', toGrpcStatus(error));
     }
   }
 
@@ -153,10 +153,10 @@ export class SessionServer {
     const timeoutMs = requestTimeout(askedMs);
     this.asksItself ||= !forwarded;
     try {
-      this.parts.service.checkFounded(this.clusterId);
-      if (forwarded && !this.parts.visitor.mayForward)
+      this.deps.service.checkFounded(this.clusterId);
+      if (forwarded && !this.deps.authContext.mayForward)
         throw new DcacheError('NOT_ALLOWED', 'only nodes of this cluster forward requests');
-      this.parts.visitor.checkConnection(forwarded);
+      this.deps.authContext.checkConnection(forwarded);
       const request = readRequest(wire);
       if (valueBytes > 0) this.uploads.announce(id, request, valueBytes, timeoutMs, forwarded);
       else if (hasCountedValue(request)) this.uploads.addWhole(id, request, timeoutMs, forwarded);
@@ -189,8 +189,8 @@ export class SessionServer {
   private serve(work: Work): Promise<void> {
     const { id, request, forwarded, timeoutMs, release } = work;
     this.open++;
-    return this.parts.service
-      .execute(forwarded ? NODE_VISITOR : this.parts.visitor, request, timeoutMs, forwarded)
+    return this.deps.service
+      .execute(forwarded ? NODE_AUTH_CONTEXT : this.deps.authContext, request, timeoutMs, forwarded)
       .then(
         (reply) => {
           this.open--;
@@ -212,7 +212,7 @@ export class SessionServer {
 
   /** Of a request that the service has not seen. */
   private refuseUncounted(id: number, rpc: string, error: DcacheError, startedAtMs: number): void {
-    this.parts.service.counts.onAnswered(rpc, error.code, startedAtMs);
+    this.deps.service.counts.onAnswered(rpc, error.code, startedAtMs);
     this.refuse(id, error);
   }
 
@@ -226,7 +226,7 @@ export class SessionServer {
   }
 
   private onFlushed(): void {
-    const { call } = this.parts;
+    const { call } = this.deps;
     if (this.replies.isBlocked) call.pause();
     const mayReadOn = !this.replies.isBlocked && this.open <= LIMITS.maxRequestsInFlight / 4;
     if (mayReadOn && call.isPaused()) call.resume();
@@ -236,7 +236,7 @@ export class SessionServer {
   private takeTopology(): SessionResponse['topology'] {
     if (!this.topologyDue) return undefined;
     this.topologyDue = false;
-    const topology = this.parts.service.topology.current;
+    const topology = this.deps.service.topology.current;
     return {
       ...topology,
       nodes: [...topology.nodes],
@@ -249,7 +249,7 @@ export class SessionServer {
     const ending = this.inputEnded || this.shuttingDown;
     if (this.closed || !ending || this.open + this.waitingScans.length > 0 || !this.replies.isEmpty) return;
     this.close();
-    const { call } = this.parts;
+    const { call } = this.deps;
     if (this.shuttingDown) call.write({ ...EMPTY_RESPONSE, closing: true });
     call.end();
   }

@@ -32,7 +32,7 @@ export interface WholeUpload {
   readonly release: () => void;
 }
 
-export interface SessionUploadsParts {
+export interface SessionUploadsDeps {
   readonly budgets: LargeValueBudgets;
   /** Throws a DcacheError for a request that cannot be, with a value of so many bytes. */
   check(request: KvRequest, valueBytes: number): void;
@@ -65,13 +65,13 @@ interface Upload {
 }
 
 export class SessionUploads {
-  private readonly parts: SessionUploadsParts;
+  private readonly deps: SessionUploadsDeps;
   private readonly sessionBudget = new ByteBudget(LIMITS.maxLargeBytesPerSession);
   private readonly uploads = new Map<number, Upload>();
   private readonly incoming = new IncomingValues();
 
-  constructor(parts: SessionUploadsParts) {
-    this.parts = parts;
+  constructor(deps: SessionUploadsDeps) {
+    this.deps = deps;
   }
 
   get count(): number {
@@ -88,7 +88,7 @@ export class SessionUploads {
     }
     if (request.value.length > 0)
       throw new DcacheError('INVALID_ARGUMENT', 'a value that follows is not in its request');
-    this.parts.check(request, valueBytes);
+    this.deps.check(request, valueBytes);
     if (this.uploads.size >= LIMITS.maxAnnouncedValues) {
       throw new DcacheError(
         'OVERLOADED',
@@ -98,13 +98,13 @@ export class SessionUploads {
     const upload = this.begin(id, request, timeoutMs, forwarded);
     this.reserve(upload, valueBytes, () => {
       this.incoming.expect(id, valueBytes);
-      this.parts.onGrant(id);
+      this.deps.onGrant(id);
     });
   }
 
   /** Hands on a request with its value when there is memory to work on it, perhaps at once. @throws DcacheError OVERLOADED */
   addWhole(id: number, request: ValueRequest, timeoutMs: number, forwarded: boolean): void {
-    const { budgets } = this.parts;
+    const { budgets } = this.deps;
     const { value } = request;
     if (budgets.waitingBytes + value.length > LIMITS.maxRequestBytesInFlight) {
       throw new DcacheError(
@@ -159,7 +159,7 @@ export class SessionUploads {
   }
 
   private reserve(upload: Upload, bytes: number, onGranted: () => void): void {
-    const { budgets } = this.parts;
+    const { budgets } = this.deps;
     const nodeBudget = upload.forwarded ? budgets.fromNodes : budgets.fromClients;
     let ofNode = (): void => undefined;
     const ofSession = this.sessionBudget.take(bytes, () => {
@@ -180,7 +180,7 @@ export class SessionUploads {
     const timeLeftMs = Math.max(1, Math.floor(upload.deadlineMs - performance.now()));
     // Asked for late: it may be granted before `reserve` has returned.
     const release = (): void => upload.release();
-    this.parts.onWhole({ id, request: { ...upload.request, value }, forwarded: upload.forwarded, timeLeftMs, release });
+    this.deps.onWhole({ id, request: { ...upload.request, value }, forwarded: upload.forwarded, timeLeftMs, release });
   }
 
   private onTooSlow(id: number, timeoutMs: number): void {
@@ -189,7 +189,7 @@ export class SessionUploads {
     const what = isGranted
       ? `the value had not come within ${timeoutMs} ms`
       : `there was no memory for the value within ${timeoutMs} ms: too many large values are under way`;
-    this.parts.onRefused(id, new DcacheError('OVERLOADED', `${what}; nothing is done, send it again with more time`));
+    this.deps.onRefused(id, new DcacheError('OVERLOADED', `${what}; nothing is done, send it again with more time`));
   }
 
   private forget(id: number, upload: Upload): void {

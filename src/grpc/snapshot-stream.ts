@@ -8,11 +8,11 @@ import { once } from 'node:events';
 import type { PeerHandler, SnapshotReceiver } from '../actors/control/ports.js';
 import { DcacheError } from '../base/errors.js';
 import { EMPTY_BYTES } from '../base/bytes.js';
-import type { Speaker } from '../cluster/speaker.js';
+import type { NodeIdentity } from '../cluster/speaker.js';
 import { decodePeerMessage, encodePeerMessage } from '../raft/message-codec.js';
 import type { SnapshotMessage } from '../raft/messages.js';
 import { RaftDefinition, type SnapshotPiece, type SnapshotReply } from './generated/dcache/v1/raft.js';
-import { readSpeaker } from './peer-messages.js';
+import { readNodeIdentity } from './peer-messages.js';
 import { serviceDefinition } from './service-definition.js';
 import { fromGrpcError } from './status.js';
 
@@ -22,7 +22,7 @@ const METHOD = serviceDefinition(RaftDefinition).snapshot;
 export async function streamSnapshot(
   client: Client,
   address: string,
-  self: Speaker,
+  self: NodeIdentity,
   message: SnapshotMessage,
   pieces: AsyncIterable<Uint8Array>,
 ): Promise<void> {
@@ -57,8 +57,8 @@ async function writeAll(
   if (stream === undefined) return;
   stream.write(first);
   for await (const data of pieces) {
-    const hasRoom: boolean = stream.write({ speaker: undefined, message: EMPTY_BYTES, data });
-    if (!hasRoom) await once(stream, 'drain', { signal: ended });
+    const hasSpace: boolean = stream.write({ speaker: undefined, message: EMPTY_BYTES, data });
+    if (!hasSpace) await once(stream, 'drain', { signal: ended });
   }
   stream.end();
 }
@@ -73,7 +73,7 @@ export async function takeSnapshot(
     for await (const item of call) {
       const piece = item as SnapshotPiece;
       if (receiver === undefined) {
-        handler.admitSpeaker(readSpeaker(piece.speaker));
+        handler.admitPeer(readNodeIdentity(piece.speaker));
         receiver = await handler.onSnapshotStream(readMessage(piece.message));
       }
       if (piece.data.length > 0) await receiver.write(piece.data);

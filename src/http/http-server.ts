@@ -8,13 +8,20 @@ import type { AddressInfo, Socket } from 'node:net';
 import { asDcacheError, DcacheError } from '../base/errors.js';
 import { errorFields, type LogFields, type Logger } from '../base/log.js';
 import type { Role } from '../cluster/users.js';
-import { type Access, type Identity, NO_USERS_YET, STRANGER, usersUnknown, type Visitor } from '../service/access.js';
+import {
+  type Access,
+  type Identity,
+  NO_USERS_YET,
+  UNAUTHENTICATED_IDENTITY,
+  usersUnknown,
+  type AuthContext,
+} from '../service/access.js';
 import type { Overview } from '../reports/status/overview.js';
 import type { KeyLookup } from '../reports/key-lookup.js';
 import { AcceptedSockets } from '../links/accepted-sockets.js';
 import { isOwnName, type Question, readQuestion, Refusal } from './http-question.js';
 import { pageFile } from './page-file.js';
-import { visitorWith } from '../security/basic-login.js';
+import { authContextWith } from '../security/basic-login.js';
 import type { PortGuard } from '../security/port-guard.js';
 import { LIMITS } from '../base/limits.js';
 
@@ -31,8 +38,8 @@ export interface HttpServerOptions {
   readonly health: () => Health;
   readonly readiness: () => Health;
   readonly metrics: () => Promise<{ readonly contentType: string; readonly body: string }>;
-  /** What the page shows. @param sinceMs it knows what was before. @param visitor undefined while nobody knows who may what */
-  readonly overview: (sinceMs: number, visitor: Visitor | undefined) => Promise<Overview>;
+  /** What the page shows. @param sinceMs it knows what was before. @param authContext undefined while nobody knows who may what */
+  readonly overview: (sinceMs: number, authContext: AuthContext | undefined) => Promise<Overview>;
   /** Undefined: no keys are shown. */
   readonly keys?: Pick<KeyLookup, 'find' | 'list'>;
   readonly showsKeysToUsersOnly?: boolean;
@@ -77,7 +84,7 @@ function healthReply(health: Health): Reply {
 interface Asked {
   readonly query: URLSearchParams;
   readonly question: Question;
-  readonly visitor: Visitor | undefined;
+  readonly authContext: AuthContext | undefined;
 }
 
 interface Route {
@@ -92,28 +99,28 @@ export const ROUTES: Readonly<Record<string, Route>> = {
   '/': { needs: 'read', answer: () => ({ status: 200, ...clusterPage() }) },
   '/overview.json': {
     needs: 'read',
-    answer: async ({ overview }, { query, visitor }) => {
+    answer: async ({ overview }, { query, authContext }) => {
       const sinceMs = Number(query.get('since') ?? 0);
       if (!Number.isSafeInteger(sinceMs) || sinceMs < 0) {
         return json(400, { error: 'since is a time in ms since 1970, a whole number' });
       }
-      return json(200, await overview(sinceMs, visitor));
+      return json(200, await overview(sinceMs, authContext));
     },
   },
   '/key.json': {
     needs: 'read',
     method: 'POST',
-    answer: ({ keys }, { question: { key }, visitor }) =>
+    answer: ({ keys }, { question: { key }, authContext }) =>
       typeof key === 'string' && key !== ''
-        ? showKeys(visitor, (somebody) => keys?.find(somebody, key))
+        ? showKeys(authContext, (somebody) => keys?.find(somebody, key))
         : json(400, { error: 'name a key, like {"key": "fruit"}' }),
   },
   '/keys.json': {
     needs: 'read',
     method: 'POST',
-    answer: ({ keys }, { question: { prefix = '', from = 0 }, visitor }) =>
+    answer: ({ keys }, { question: { prefix = '', from = 0 }, authContext }) =>
       typeof prefix === 'string' && typeof from === 'number' && Number.isSafeInteger(from) && from >= 0
-        ? showKeys(visitor, (somebody) => keys?.list(somebody, prefix, from))
+        ? showKeys(authContext, (somebody) => keys?.list(somebody, prefix, from))
         : json(400, { error: 'say how the keys begin, and where the page does, like {"prefix": "user:", "from": 0}' }),
   },
   '/metrics': {
@@ -130,12 +137,12 @@ export const ROUTES: Readonly<Record<string, Route>> = {
 
 /** Where nobody is asked who he is, everybody may see them, but for pages of other places. */
 async function showKeys(
-  visitor: Visitor | undefined,
-  show: (visitor: Visitor) => Promise<object> | undefined,
+  authContext: AuthContext | undefined,
+  show: (authContext: AuthContext) => Promise<object> | undefined,
 ): Promise<Reply> {
-  if (visitor === undefined) return json(503, { error: usersUnknown().message });
+  if (authContext === undefined) return json(503, { error: usersUnknown().message });
   try {
-    return json(200, (await show(visitor)) ?? { error: 'no keys are shown here' });
+    return json(200, (await show(authContext)) ?? { error: 'no keys are shown here' });
   } catch (error) {
     const { code, message } = asDcacheError(error);
     if (code === 'INTERNAL') throw error;
@@ -157,10 +164,10 @@ async function reply(request: IncomingMessage, options: HttpServerOptions): Prom
     const error = `${request.method} is not supported here, only ${allowed.join(' and ')}`;
     return json(405, { error }, { allow: allowed.join(', ') });
   }
-  const visitor = await admit(request, route, options);
-  if (visitor !== undefined && 'status' in visitor) return visitor;
+  const authContext = await admit(request, route, options);
+  if (authContext !== undefined && 'status' in authContext) return authContext;
   if (route.method === undefined)
-    return route.answer(options, { query: new URLSearchParams(query), question: {}, visitor });
+    return route.answer(options, { query: new URLSearchParams(query), question: {}, authContext });
   const isOpen = options.access?.isOpen !== false;
   if (isOpen && options.showsKeysToUsersOnly === true) return json(403, { error: NO_USERS_YET });
   if (isOpen && !isOwnName(request.headers.host, options.hostNames ?? [])) {
@@ -171,7 +178,7 @@ async function reply(request: IncomingMessage, options: HttpServerOptions): Prom
   if (question instanceof Refusal) {
     return json(question.status, { error: question.error }, { connection: 'close' });
   }
-  return route.answer(options, { query: new URLSearchParams(), question, visitor });
+  return route.answer(options, { query: new URLSearchParams(), question, authContext });
 }
 
 /** Who asks; undefined where that does not matter, or is not known yet. Or what he is told instead. */
@@ -179,14 +186,14 @@ async function admit(
   { headers, socket }: IncomingMessage,
   { needs }: Route,
   { access }: HttpServerOptions,
-): Promise<Visitor | Reply | undefined> {
+): Promise<AuthContext | Reply | undefined> {
   if (needs === undefined || access?.isKnown !== true) return undefined;
   try {
     const { authorization } = headers;
-    const identity = identities.get(socket) ?? STRANGER;
-    const visitor = await visitorWith(access, { authorization, identity, from: socket.remoteAddress ?? '' });
-    visitor.may(needs);
-    return visitor;
+    const identity = identities.get(socket) ?? UNAUTHENTICATED_IDENTITY;
+    const authContext = await authContextWith(access, { authorization, identity, from: socket.remoteAddress ?? '' });
+    authContext.may(needs);
+    return authContext;
   } catch (error) {
     const { code, message } = asDcacheError(error);
     if (code === 'NOT_AUTHENTICATED')

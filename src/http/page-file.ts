@@ -5,7 +5,7 @@
 import { createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 
-export interface PageParts {
+export interface PageDeps {
   /** Of its script and style in bundle/page. */
   readonly name: 'cluster' | 'report';
   /** Markup already, like `body`. */
@@ -22,7 +22,7 @@ export interface PageFile {
 
 const FOLDER = new URL('../../bundle/page/', import.meta.url);
 
-export function pageFile({ name, title, body, asks }: PageParts): PageFile {
+export function pageFile({ name, title, body, asks }: PageDeps): PageFile {
   const [script, style] = ['js', 'css'].map((type) => readFileSync(new URL(`${name}.${type}`, FOLDER), 'utf8').trim());
   const hash = createHash('sha256')
     .update(script ?? '')

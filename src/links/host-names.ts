@@ -17,7 +17,7 @@ export type LookUp = (host: string) => Promise<readonly LookupAddress[]>;
 
 interface Known {
   last: readonly LookupAddress[] | undefined;
-  underWay: Promise<readonly LookupAddress[]> | undefined;
+  inProgress: Promise<readonly LookupAddress[]> | undefined;
 }
 
 export class HostNames {
@@ -33,7 +33,7 @@ export class HostNames {
   /** At least one address. Rejects with what the look-up says when there has never been an answer. */
   async resolve(host: string): Promise<readonly LookupAddress[]> {
     const known = this.knownOf(host);
-    const answer = (known.underWay ??= this.ask(host, known));
+    const answer = (known.inProgress ??= this.ask(host, known));
     const { last } = known;
     if (last === undefined) return answer;
     let timer: NodeJS.Timeout | undefined;
@@ -54,14 +54,14 @@ export class HostNames {
       known.last = await this.lookUp(host);
       return known.last;
     } finally {
-      known.underWay = undefined;
+      known.inProgress = undefined;
     }
   }
 
   private knownOf(host: string): Known {
     let known = this.names.get(host);
     if (known === undefined) {
-      known = { last: undefined, underWay: undefined };
+      known = { last: undefined, inProgress: undefined };
       this.names.set(host, known);
       const [oldest] = this.names.keys();
       if (this.names.size > MAX_NAMES && oldest !== undefined) this.names.delete(oldest);

@@ -4,7 +4,7 @@ import { Expressions, type Evaluate } from './expressions.js';
 import type { Machine } from './machine.js';
 import { parse } from './parser.js';
 import { BREAK, type Ended, leaveLoop, type Outcome, Paused } from './pause.js';
-import { type Cell, Frame, Keeping, type Place, Scope } from './scope.js';
+import { type Cell, Frame, Keeping, type VariableLocation, Scope } from './scope.js';
 import { CompileError, type Block, type Expression, type FunctionBody, type Statement } from './syntax.js';
 import { isTruthy, NOTHING, toNumber, type LuaFunction, type Value, type Values } from './values.js';
 
@@ -335,7 +335,7 @@ class Compiler {
   }
 }
 
-function cellAt(frame: Frame, place: Place | undefined): Cell {
+function cellAt(frame: Frame, place: VariableLocation | undefined): Cell {
   return (place && (place.in === 'kept' ? frame.kept : frame.cells)[place.at]) ?? { value: undefined };
 }
 

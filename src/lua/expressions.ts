@@ -2,7 +2,7 @@
 import { assertNever } from '../base/assert.js';
 import { calculate, remainder, type Machine } from './machine.js';
 import type { Outcome } from './pause.js';
-import type { Frame, Place, Scope } from './scope.js';
+import type { Frame, VariableLocation, Scope } from './scope.js';
 import type { Expression, FunctionBody, Operator } from './syntax.js';
 import { LuaTable, isTruthy, NOTHING, type LuaFunction, type Value, type Values } from './values.js';
 
@@ -99,7 +99,7 @@ export class Expressions {
   }
 
   /** How a variable is set that is there. */
-  assign({ in: list, at }: Place): (frame: Frame, value: Value) => void {
+  assign({ in: list, at }: VariableLocation): (frame: Frame, value: Value) => void {
     if (list === 'locals') return (frame, value) => void (frame.locals[at] = value);
     return (frame, value) => {
       const cell = frame[list][at];

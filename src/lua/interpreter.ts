@@ -63,7 +63,7 @@ export class Interpreter {
    * As `run`, with a pause after about `steps` each time, in which it tells what it has taken since the one before. No other script runs here meanwhile.
    * @param bounds between two pauses
    */
-  *runInTurns(script: LuaFunction, bounds: Bounds, steps: number): Generator<Bounds, Value, undefined> {
+  *runTimeSliced(script: LuaFunction, bounds: Bounds, steps: number): Generator<Bounds, Value, undefined> {
     const { machine } = this;
     let outcome = machine.run(bounds, () => {
       machine.renew(bounds, steps);

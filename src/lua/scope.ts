@@ -22,7 +22,7 @@ export class Frame {
   }
 }
 
-export interface Place {
+export interface VariableLocation {
   readonly in: 'locals' | 'cells' | 'kept';
   readonly at: number;
 }
@@ -35,7 +35,7 @@ export class Keeping {
 
 interface Local {
   readonly number: number;
-  readonly place: Place;
+  readonly place: VariableLocation;
 }
 
 /** Lua's own bound. */
@@ -47,10 +47,10 @@ export class Scope {
   /** How deep its text nests. */
   levels = 0;
   /** From where the cells come that the function keeps when it is made. */
-  readonly sources: Place[] = [];
+  readonly sources: VariableLocation[] = [];
   private readonly keeping: Keeping;
   private readonly blocks: Map<string, Local>[] = [new Map<string, Local>()];
-  private readonly keptNames = new Map<number, Place>();
+  private readonly keptNames = new Map<number, VariableLocation>();
   private locals = 0;
   private cells = 0;
 
@@ -67,9 +67,9 @@ export class Scope {
     this.blocks.pop();
   }
 
-  declare(name: string): Place {
+  declare(name: string): VariableLocation {
     const number = this.keeping.declared++;
-    const place: Place = this.keeping.kept.has(number)
+    const place: VariableLocation = this.keeping.kept.has(number)
       ? { in: 'cells', at: this.cells++ }
       : { in: 'locals', at: this.locals++ };
     this.blocks.at(-1)?.set(name, { number, place });
@@ -81,7 +81,7 @@ export class Scope {
   }
 
   /** Undefined: a global. */
-  find(name: string): Place | undefined {
+  find(name: string): VariableLocation | undefined {
     return this.findLocal(name)?.place;
   }
 

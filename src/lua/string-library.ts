@@ -10,13 +10,13 @@ const LETTERS_A_STEP = 8;
 const SPECIAL = /[\^$*+?.([%-]/;
 
 /** From a place that counts from 1, or from the end. */
-function placeOf(at: number, length: number): number {
+function offsetOf(at: number, length: number): number {
   return at < 0 ? Math.max(length + at + 1, 0) : at;
 }
 
 function find(args: Arguments, isFind: boolean): Values {
   const [text, pattern] = [args.text(0), args.text(1)];
-  const start = Math.min(Math.max(placeOf(args.integer(2, 1), text.length) - 1, 0), text.length);
+  const start = Math.min(Math.max(offsetOf(args.integer(2, 1), text.length) - 1, 0), text.length);
   if (isFind && (isTruthy(args.values[3]) || !SPECIAL.test(pattern))) {
     args.machine.step(1 + text.length / 64);
     const at = text.indexOf(pattern, start);
@@ -109,8 +109,8 @@ function changed(args: Arguments, change: (text: string) => string): string {
 export const STRING_LIBRARY: Readonly<Record<string, Builtin>> = {
   byte(args) {
     const text = args.text(0);
-    const from = placeOf(args.integer(1, 1), text.length);
-    const to = Math.min(placeOf(args.integer(2, from), text.length), text.length);
+    const from = offsetOf(args.integer(1, 1), text.length);
+    const to = Math.min(offsetOf(args.integer(2, from), text.length), text.length);
     if (to - from >= MOST_RESULTS) throw args.machine.error('string slice too long');
     args.machine.pass(Math.max(to - from, 0));
     return Array.from(text.slice(Math.max(from, 1) - 1, to), (character) => character.charCodeAt(0));
@@ -138,8 +138,8 @@ export const STRING_LIBRARY: Readonly<Record<string, Builtin>> = {
   reverse: (args) => [changed(args, (text) => Buffer.from(text, 'latin1').reverse().toString('latin1'))],
   sub(args) {
     const text = args.text(0);
-    const from = placeOf(args.integer(1), text.length);
-    return [text.slice(Math.max(from, 1) - 1, placeOf(args.integer(2, -1), text.length))];
+    const from = offsetOf(args.integer(1), text.length);
+    return [text.slice(Math.max(from, 1) - 1, offsetOf(args.integer(2, -1), text.length))];
   },
   upper: (args) => [changed(args, (text) => text.replace(/[a-z]+/g, (letters) => letters.toUpperCase()))],
 };

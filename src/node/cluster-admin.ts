@@ -29,7 +29,7 @@ import { reportUser, type ClusterAdmin, type UserReport, type UserSetting } from
 import type { NodeActivity } from '../reports/activity/node-activity.js';
 import type { ClusterReport, NodeReport } from '../reports/cluster-report.js';
 import { mapOf } from '../service/topology.js';
-import { Reports, type ReportParts } from './reports.js';
+import { Reports, type ReportDeps } from './reports.js';
 
 const CHANGE_TIMEOUT_MS = 12_000;
 /** Until another node has accepted that it will restart, or stop. */
@@ -39,17 +39,17 @@ const LEADER_TIMEOUT_MS = 3_000;
 const LEADER_PAUSE_MS = 100;
 
 export class NodeAdmin implements ClusterAdmin {
-  private readonly parts: ReportParts;
+  private readonly deps: ReportDeps;
   private readonly reports: Reports;
 
-  constructor(parts: ReportParts) {
-    this.parts = parts;
-    this.reports = new Reports(parts);
+  constructor(deps: ReportDeps) {
+    this.deps = deps;
+    this.reports = new Reports(deps);
   }
 
   /** Until the node stops. */
   learnStarts(): void {
-    this.parts.starts.start((member) => this.reports.ofOther(member));
+    this.deps.starts.start((member) => this.reports.ofOther(member));
   }
 
   nodeReport(): Promise<NodeReport> {
@@ -61,7 +61,7 @@ export class NodeAdmin implements ClusterAdmin {
   }
 
   nodeActivity(withinMs: number): NodeActivity {
-    return this.parts.activity.report(withinMs);
+    return this.deps.activity.report(withinMs);
   }
 
   clusterActivity(withinMs: number): Promise<readonly NodeActivity[]> {
@@ -69,25 +69,25 @@ export class NodeAdmin implements ClusterAdmin {
   }
 
   clusterMap(): MapReport {
-    return mapOf(this.parts.plane);
+    return mapOf(this.deps.plane);
   }
 
   async addNode(nodeId: string): Promise<void> {
     await this.atLeader(
       (control) => control.expectNode(nodeId),
-      (address) => addNode(address, nodeId, CHANGE_TIMEOUT_MS, this.parts.dialer),
+      (address) => addNode(address, nodeId, CHANGE_TIMEOUT_MS, this.deps.dialer),
     );
   }
 
   async removeNode(nodeId: string): Promise<void> {
     await this.atLeader(
       (control) => control.removeNode(nodeId),
-      (address) => removeNode(address, nodeId, CHANGE_TIMEOUT_MS, this.parts.dialer),
+      (address) => removeNode(address, nodeId, CHANGE_TIMEOUT_MS, this.deps.dialer),
     );
   }
 
   async restartNode(nodeId: string): Promise<void> {
-    const { config, plane, restart } = this.parts;
+    const { config, plane, restart } = this.deps;
     if (nodeId !== config.nodeId) {
       const member = plane.currentView?.members.find((other) => other.nodeId === nodeId);
       if (member === undefined) {
@@ -96,7 +96,7 @@ export class NodeAdmin implements ClusterAdmin {
           `the cluster has no node called ${nodeId}; see \`dcache cluster status\``,
         );
       }
-      return restartNode(member.clientAddress, nodeId, RESTART_TIMEOUT_MS, this.parts.dialer);
+      return restartNode(member.clientAddress, nodeId, RESTART_TIMEOUT_MS, this.deps.dialer);
     }
     if (restart === undefined) {
       throw new DcacheError(
@@ -109,7 +109,7 @@ export class NodeAdmin implements ClusterAdmin {
   }
 
   async stopCluster(clusterId: string): Promise<readonly string[]> {
-    const { config, plane, stop, dialer } = this.parts;
+    const { config, plane, stop, dialer } = this.deps;
     const { clusterId: own, members = [] } = plane.currentView ?? {};
     if (own === undefined || stop === undefined) {
       throw new DcacheError('NO_LEADER', `${config.nodeId} knows no cluster yet: stop it with SIGTERM`);
@@ -127,7 +127,7 @@ export class NodeAdmin implements ClusterAdmin {
   }
 
   async setPersist(persist: string): Promise<void> {
-    if (this.parts.persistence === undefined) {
+    if (this.deps.persistence === undefined) {
       throw new DcacheError(
         'INVALID_ARGUMENT',
         'in raft mode every write is on disk before it is answered: there is nothing to set',
@@ -137,33 +137,33 @@ export class NodeAdmin implements ClusterAdmin {
     this.requireVersion(RESUME_CLUSTER_VERSION, 'values on disk');
     await this.atLeader(
       (control) => control.setPersist(persist),
-      (address) => setPersist(address, persist, CHANGE_TIMEOUT_MS, this.parts.dialer),
+      (address) => setPersist(address, persist, CHANGE_TIMEOUT_MS, this.deps.dialer),
     );
   }
 
   previewLosses(): Promise<readonly GroupLossReport[]> {
     return this.atLeader(
       async (control) => (await control.previewLosses()).map(reportLoss),
-      (address) => fetchLosses(address, CHANGE_TIMEOUT_MS, this.parts.dialer),
+      (address) => fetchLosses(address, CHANGE_TIMEOUT_MS, this.deps.dialer),
     );
   }
 
   async acceptLosses(losses: readonly GroupEpoch[]): Promise<void> {
     await this.atLeader(
       (control) => control.acceptLosses(losses),
-      (address) => acceptLosses(address, losses, CHANGE_TIMEOUT_MS, this.parts.dialer),
+      (address) => acceptLosses(address, losses, CHANGE_TIMEOUT_MS, this.deps.dialer),
     );
   }
 
   async acknowledgeLosses(): Promise<void> {
     await this.atLeader(
       (control) => control.acknowledgeLosses(),
-      (address) => acknowledgeLosses(address, CHANGE_TIMEOUT_MS, this.parts.dialer),
+      (address) => acknowledgeLosses(address, CHANGE_TIMEOUT_MS, this.deps.dialer),
     );
   }
 
   async setUser(setting: UserSetting): Promise<void> {
-    if (!protectsNodes(this.parts.config.security)) {
+    if (!protectsNodes(this.deps.config.security)) {
       const why = 'users need nodes that know one another, or anybody could pass for a node';
       const way = 'start all nodes with --cluster-secret-file, or with certificates';
       throw new DcacheError('INVALID_ARGUMENT', `${why}: ${way}`);
@@ -171,21 +171,21 @@ export class NodeAdmin implements ClusterAdmin {
     if (setting.channels !== undefined) this.requireVersion(CHANNELS_CLUSTER_VERSION, 'channels of users');
     await this.atLeaderWithUsers(
       async (control) => control.changeUser(await withHash(setting)),
-      (address) => setUser(address, setting, CHANGE_TIMEOUT_MS, this.parts.dialer),
+      (address) => setUser(address, setting, CHANGE_TIMEOUT_MS, this.deps.dialer),
     );
   }
 
   async removeUser(name: string): Promise<void> {
     await this.atLeaderWithUsers(
       (control) => control.removeUser(name),
-      (address) => removeUser(address, name, CHANGE_TIMEOUT_MS, this.parts.dialer),
+      (address) => removeUser(address, name, CHANGE_TIMEOUT_MS, this.deps.dialer),
     );
   }
 
   async listUsers(): Promise<readonly UserReport[]> {
     return this.atLeaderWithUsers(
       async (control) => (await control.users()).map(reportUser),
-      (address) => listUsers(address, CHANGE_TIMEOUT_MS, this.parts.dialer),
+      (address) => listUsers(address, CHANGE_TIMEOUT_MS, this.deps.dialer),
     );
   }
 
@@ -196,15 +196,15 @@ export class NodeAdmin implements ClusterAdmin {
   }
 
   findScript(digest: string): Uint8Array | undefined {
-    return this.parts.scripts.find(digest);
+    return this.deps.scripts.find(digest);
   }
 
   scrub(): ScrubRun {
-    return this.parts.plane.scrub();
+    return this.deps.plane.scrub();
   }
 
   private requireVersion(version: number, what: string): void {
-    if ((this.parts.plane.currentView?.clusterVersion ?? 0) >= version) return;
+    if ((this.deps.plane.currentView?.clusterVersion ?? 0) >= version) return;
     const needed = `${what} need release ${releaseOf(version)} on all nodes`;
     throw new DcacheError('INVALID_ARGUMENT', `${needed}: dcache cluster status names those that are older`);
   }
@@ -214,7 +214,7 @@ export class NodeAdmin implements ClusterAdmin {
     here: (control: ActorRef<ControlActor>) => Promise<T>,
     there: (clientAddress: string) => Promise<T>,
   ): Promise<T> {
-    const { currentView } = this.parts.plane;
+    const { currentView } = this.deps.plane;
     if (currentView !== undefined) requireUsers(currentView.clusterVersion);
     return this.atLeader(here, there);
   }
@@ -240,11 +240,11 @@ export class NodeAdmin implements ClusterAdmin {
     here: (control: ActorRef<ControlActor>) => Promise<T>,
     there: (clientAddress: string) => Promise<T>,
   ): Promise<T> {
-    const view = this.parts.plane.currentView;
-    const control = this.parts.control();
+    const view = this.deps.plane.currentView;
+    const control = this.deps.control();
     if (view?.role === 'removed') throw noLeaderError(view, undefined);
     if (view === undefined || control === undefined || view.leader === 0) {
-      throw new DcacheError('NO_LEADER', this.parts.plane.notServing ?? 'no leader is known; try again in a moment');
+      throw new DcacheError('NO_LEADER', this.deps.plane.notServing ?? 'no leader is known; try again in a moment');
     }
     if (view.leader === view.raftId) return here(control);
     const leader = view.members.find((member) => member.raftId === view.leader);

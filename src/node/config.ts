@@ -6,7 +6,7 @@ import type { CompressionOptions } from '../actors/compression/compression.js';
 import type { CompressionRules } from '../actors/compression/packed-writes.js';
 import type { ControlTimings } from '../actors/control/control-options.js';
 import type { SnapshotPolicy } from '../actors/control/snapshot-keeper.js';
-import { tryDictionaryElsewhere } from '../threads/dictionary-trainer/dictionary-trainer.js';
+import { tryDictionaryInWorker } from '../threads/dictionary-trainer/dictionary-trainer.js';
 import { LOG_FORMATS, type LogFormat } from '../system/logger.js';
 import type { CertificateFiles } from '../security/certificates.js';
 import type { NodeProof, SecurityOptions } from '../security/node-security.js';
@@ -19,13 +19,13 @@ import {
   DEFAULT_NODES,
   defaultDataFolder,
   defaultFounders,
-  MAX_PLACES,
-  place,
+  MAX_DEFAULT_NODES,
+  defaultNode,
 } from '../cluster/default-layout.js';
 import type { Founder } from '../cluster/speaker.js';
 import { isEvictionPolicy, type MemoryRules, POLICIES } from '../store/reclaim/memory-cap.js';
 import { resolveDataDir } from './data-dir.js';
-import { type EccConfig, leastMemoryBytes, refuseEccOptions, resolveCode, resolveEcc } from './ecc-config.js';
+import { type EccConfig, minMemoryBytes, refuseEccOptions, resolveCode, resolveEcc } from './ecc-config.js';
 import type { NodeOptions } from './node-options.js';
 import { address, invalid, InvalidOption, parseBytes, whole } from './option-checks.js';
 import { type RedisPortsConfig, resolveRedisPorts } from './redis-port-config.js';
@@ -96,7 +96,7 @@ function withPlainWords(options: NodeOptions): NodeOptions {
 
 function resolve(options: NodeOptions, placeNumber: number, machine: MachineLimits): NodeConfig {
   const basePort = basePortOf(options);
-  const defaults = place(placeNumber, basePort);
+  const defaults = defaultNode(placeNumber, basePort);
   const mode = resolveMode(options.mode);
   const nodeId = options.id ?? defaults.nodeId;
   if (!isNodeId(nodeId)) {
@@ -166,7 +166,7 @@ export function nodesOf({ mode, nodes, k, m }: Pick<NodeOptions, 'mode' | 'nodes
   const isCode = known === 'ecc' && k !== undefined && m !== undefined && k > 0;
   // A k of 0 is refused by its own name (ecc-config.ts), not as a number of nodes that nobody gave.
   const needed = isCode ? k + m : DEFAULT_NODES[known];
-  return whole('nodes', nodes ?? needed, 1, MAX_PLACES);
+  return whole('nodes', nodes ?? needed, 1, MAX_DEFAULT_NODES);
 }
 
 function resolveFounders(
@@ -185,10 +185,10 @@ function resolveFounders(
   const founders = options.peers.map(parsePeer);
   const names = new Set(founders.map((founder) => founder.nodeId));
   if (names.size < founders.length) throw new DcacheError('CONFIG_INVALID', '--peers names a node twice');
-  if (founders.length > MAX_PLACES)
+  if (founders.length > MAX_DEFAULT_NODES)
     throw new DcacheError(
       'CONFIG_INVALID',
-      `--peers names ${founders.length} nodes, at most ${MAX_PLACES} are allowed`,
+      `--peers names ${founders.length} nodes, at most ${MAX_DEFAULT_NODES} are allowed`,
     );
   return founders;
 }
@@ -247,7 +247,7 @@ function resolveMemoryRules(options: NodeOptions, nodes: number, cgroup: Cgroup 
     const maxBytes =
       resolveMode(options.mode) === 'raft'
         ? Math.min(derived, MAX_MAX_MEMORY_BYTES)
-        : Math.max(derived, leastMemoryBytes(resolveCode(options, nodes)));
+        : Math.max(derived, minMemoryBytes(resolveCode(options, nodes)));
     return new DerivedMemoryRules({ maxBytes, policy }, cgroup);
   }
   const isOff = text === 'off' || text === 'auto';
@@ -339,5 +339,5 @@ function proofOf(
 
 /** What compresses values at this node, by its settings. */
 export function compressionOf(rules: CompressionRules): CompressionOptions {
-  return { rules, random: Math.random, tryDictionary: tryDictionaryElsewhere };
+  return { rules, random: Math.random, tryDictionary: tryDictionaryInWorker };
 }

@@ -16,7 +16,7 @@ import { DcacheError } from '../base/errors.js';
 import type { LogLevel } from '../base/log.js';
 import { openControlLog } from './control-log.js';
 import { collectWhenIdle } from './process-memory.js';
-import { pulseReader } from './pulse.js';
+import { livenessReader } from './pulse.js';
 import { ConnectionLimit } from '../security/connection-limits.js';
 
 export interface ControlThreadOptions {
@@ -92,7 +92,7 @@ async function createControlActor(
       files,
       scheduler: eventLoopScheduler,
       logger,
-      mainPulse: pulseReader(options.pulse),
+      mainLiveness: livenessReader(options.pulse),
       publishLease: leasePublisher(options.lease),
       newClusterId: () => randomBytes(16).toString('hex'),
       close: async () => {

@@ -4,7 +4,7 @@ import { checkCode, defaultCode, type Code } from '../cluster/code-layout.js';
 import { checkEccTimings, type EccTimings } from '../cluster/ecc-timings.js';
 import { isLossPolicy, LOSS_POLICIES, type LossPolicy } from '../cluster/losses.js';
 import { isPersist, type Persist, PERSIST_CHOICE } from '../cluster/members.js';
-import { leastCapBytes, partitionsHeld } from '../replication/memory-reserve.js';
+import { minMemoryLimitBytes, partitionsHeld } from '../replication/memory-reserve.js';
 import { STANDARD_LAYOUT } from '../store/layout.js';
 import type { MemoryRules } from '../store/reclaim/memory-cap.js';
 import type { NodeOptions } from './node-options.js';
@@ -150,14 +150,14 @@ function resolveEccTimings(options: NodeOptions, { tickMs, electionTicks }: Cont
 }
 
 /** The lowest memory limit with which a node of this code can hold values, in whole MiB. */
-export function leastMemoryBytes({ k, m }: Code): number {
-  return Math.ceil(leastCapBytes({ k, m, layout: STANDARD_LAYOUT }) / 1024 ** 2) * 1024 ** 2;
+export function minMemoryBytes({ k, m }: Code): number {
+  return Math.ceil(minMemoryLimitBytes({ k, m, layout: STANDARD_LAYOUT }) / 1024 ** 2) * 1024 ** 2;
 }
 
 /** A cap of which what has to be held back leaves next to nothing would refuse every write. Throws CONFIG_INVALID. */
 function checkCap({ maxBytes }: MemoryRules, { k, m }: Code): void {
   const shape = { k, m, layout: STANDARD_LAYOUT };
-  const least = leastMemoryBytes(shape) / 1024 ** 2;
+  const least = minMemoryBytes(shape) / 1024 ** 2;
   if (maxBytes >= least * 1024 ** 2) return;
   throw invalid(
     'maxMemory',

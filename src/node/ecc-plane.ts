@@ -5,7 +5,7 @@ import { DISK_RULES } from '../actors/ecc/disk/value-disk.js';
 import type { Coding } from '../actors/ecc/ports.js';
 import type { DataLinks } from '../actors/ecc/ports.js';
 import type { RpcServer } from '../actors/rpc-server.js';
-import { NODE_VISITOR } from '../service/access.js';
+import { NODE_AUTH_CONTEXT } from '../service/access.js';
 import { eventLoopScheduler } from '../actors/runtime/scheduler.js';
 import { ShardStore } from '../actors/shard-store.js';
 import { CodecPool } from '../threads/codec-pool/codec-pool.js';
@@ -25,7 +25,7 @@ import { erasureCode } from '../erasure/erasure-code.js';
 import { ErasureCodec } from '../erasure/erasure-codec.js';
 import { compressionOf } from './config.js';
 import type { EccConfig } from './ecc-config.js';
-import type { NodePlane, NodePlaneParts } from './node-plane.js';
+import type { NodePlane, NodePlaneDeps } from './node-plane.js';
 import { Persistence } from './persistence.js';
 import { DerivedMemoryRules } from './memory-limit.js';
 import { presentBytes } from '../base/amounts.js';
@@ -39,7 +39,7 @@ const FORWARDING_GRACE_MS = 500;
 const SETTLING_TIMEOUTS = 5;
 
 export class EccPlane implements NodePlane {
-  private readonly parts: NodePlaneParts;
+  private readonly deps: NodePlaneDeps;
   private readonly settings: EccConfig;
   private readonly self: GroupMember;
   readonly store: ShardStore;
@@ -51,11 +51,11 @@ export class EccPlane implements NodePlane {
   private links: DataLinks | undefined;
   private codecPool: CodecPool | undefined;
 
-  constructor(parts: NodePlaneParts, settings: EccConfig) {
-    const { config, logger, metrics, speaker, lease, security, scripts, control, onFailure } = parts;
+  constructor(deps: NodePlaneDeps, settings: EccConfig) {
+    const { config, logger, metrics, speaker, lease, security, scripts, control, onFailure } = deps;
     const { nodeId, incarnation } = speaker;
     assert(isIncarnation(incarnation), 'a node knows its incarnation');
-    this.parts = parts;
+    this.deps = deps;
     this.settings = settings;
     this.self = { nodeId, incarnation };
     const { k, m } = settings;
@@ -66,7 +66,7 @@ export class EccPlane implements NodePlane {
     this.persistence = new Persistence({
       self: this.self,
       dataFolder: config.dataFolder,
-      pool: parts.memory.pool,
+      pool: deps.memory.pool,
       // A derived limit rises to what is read, and says nothing about how much disk space the node will need.
       maxBytes: config.memoryRules instanceof DerivedMemoryRules ? Infinity : config.memoryRules.maxBytes,
       logger: logger.child('values'),
@@ -74,7 +74,7 @@ export class EccPlane implements NodePlane {
       checkpoints: () => this.store.checkpoints,
       codecOf: (k, m) => new ErasureCodec(erasureCode(k, m), chooseKernel().kernel),
       heldBytes: () => this.store.storeStats.bytes,
-      say: parts.say,
+      say: deps.say,
       isClusterServing: () => this.store.isClusterServing,
       settleMs: SETTLING_TIMEOUTS * settings.timings.heartbeatTimeoutMs,
     });
@@ -89,8 +89,8 @@ export class EccPlane implements NodePlane {
         rules: { ...DISK_RULES, overdueMs: overdueFlushMs(settings.timings) },
         persist,
       },
-      inheritance: this.persistence.inheritance,
-      buffers: parts.memory.buffers,
+      restoredImages: this.persistence.restoredImages,
+      buffers: deps.memory.buffers,
       self: this.self,
       scheduler: eventLoopScheduler,
       wallMs: Date.now,
@@ -100,7 +100,7 @@ export class EccPlane implements NodePlane {
       compression: compressionOf(config.compression),
       scripts,
       driftPercent: settings.timings.driftPercent,
-      watch: parts.watch,
+      watch: deps.watch,
       files: new SnapshotFolder(snapshotFolder(config.dataFolder)),
       recoveryRate: settings.recoveryRate,
       memoryRules: config.memoryRules,
@@ -112,8 +112,8 @@ export class EccPlane implements NodePlane {
       logger: logger.child('data'),
       metrics,
       openCoding: (k, m) => this.openCoding(k, m),
-      submit: parts.submit,
-      report: parts.report,
+      submit: deps.submit,
+      report: deps.report,
       onSnapshotWritten: (written) => void control()?.snapshotWritten(written).catch(onFailure),
       onFailure,
     });
@@ -125,8 +125,8 @@ export class EccPlane implements NodePlane {
   }
 
   async open(service: RpcServer): Promise<void> {
-    const { config, metrics, security } = this.parts;
-    const logger = this.parts.logger.child('data-port');
+    const { config, metrics, security } = this.deps;
+    const logger = this.deps.logger.child('data-port');
     const forwardingServer = new ForwardingServer(service, logger);
     this.forwardingServer = forwardingServer;
     const limit = new ConnectionLimit(config.connections.peers);
@@ -135,10 +135,10 @@ export class EccPlane implements NodePlane {
       self: this.linkSelf,
       clusterVersion: () => this.store.currentView?.clusterVersion ?? 0,
       handler: this.store,
-      buffers: this.parts.memory.buffers,
+      buffers: this.deps.memory.buffers,
       onForwarding: (connection, from) =>
         service.access.believesNodes || protectsNodes(config.security)
-          ? forwardingServer.take(connection, { name: from.nodeId, visitor: NODE_VISITOR, forwards: true })
+          ? forwardingServer.take(connection, { name: from.nodeId, authContext: NODE_AUTH_CONTEXT, forwards: true })
           : undefined,
       logger,
       metrics,
@@ -156,11 +156,11 @@ export class EccPlane implements NodePlane {
   async save(): Promise<void> {
     const { persistence } = this;
     // Until the map has decided on the files, the node may not know the setting of its cluster either.
-    if (persistence.report.persist === 'off' && persistence.inheritance.isSettled)
+    if (persistence.report.persist === 'off' && persistence.restoredImages.isSettled)
       return this.store.checkpoints?.disown();
-    this.parts.control()?.endHeartbeats().catch(this.parts.onFailure);
+    this.deps.control()?.endHeartbeats().catch(this.deps.onFailure);
     await Promise.all([this.forwardingServer?.close(FORWARDING_GRACE_MS), persistence.stop()]);
-    await persistence.write(this.store.bequeath());
+    await persistence.write(this.store.exportImages());
   }
 
   async close(): Promise<void> {
@@ -170,7 +170,7 @@ export class EccPlane implements NodePlane {
   }
 
   private tryRaiseCap(neededBytes: number, isRefilling: boolean): boolean {
-    const { config, logger } = this.parts;
+    const { config, logger } = this.deps;
     const rules = config.memoryRules;
     if (!(rules instanceof DerivedMemoryRules) || !rules.raise(neededBytes, isRefilling)) return false;
     logger.warn(
@@ -183,7 +183,7 @@ export class EccPlane implements NodePlane {
   /** Without parity positions nothing is ever coded, but the smallest code there is stands in for none. */
   private openCoding(k: number, m: number): Coding {
     const { kernel, addonProblem } = chooseKernel();
-    const { logger, metrics } = this.parts;
+    const { logger, metrics } = this.deps;
     if (addonProblem === null) logger.info({ kernel: kernel.name, k, m }, 'erasure code ready');
     else logger.warn({ problem: addonProblem }, 'plain TypeScript stands in for the addon of the codec');
     const codec = new ErasureCodec(erasureCode(k, Math.max(1, m)), kernel);

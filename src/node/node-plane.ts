@@ -7,7 +7,7 @@ import type { Security } from '../security/node-security.js';
 import type { Logger } from '../base/log.js';
 import type { Metrics } from '../base/metrics.js';
 import type { DataReport } from '../cluster/heartbeat.js';
-import type { Speaker } from '../cluster/speaker.js';
+import type { NodeIdentity } from '../cluster/speaker.js';
 import type { RpcServer } from '../actors/rpc-server.js';
 import type { ScriptEngine } from '../store/scripts.js';
 import type { KeyWatch } from '../store/watch/key-watch.js';
@@ -37,11 +37,11 @@ export interface NodePlane {
   close(): Promise<void>;
 }
 
-export interface NodePlaneParts {
+export interface NodePlaneDeps {
   readonly config: NodeConfig;
   readonly logger: Logger;
   readonly metrics: Metrics;
-  readonly speaker: Speaker;
+  readonly speaker: NodeIdentity;
   readonly security: Security;
   readonly scripts: ScriptEngine;
   readonly watch: KeyWatch;

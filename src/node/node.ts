@@ -35,14 +35,14 @@ import { errorFields, type Logger } from '../base/log.js';
 import type { ClusterMap } from '../cluster/cluster-map.js';
 import { failureTimeoutTicks } from '../cluster/discovery/discovery.js';
 import { groupsThatLost } from '../cluster/losses.js';
-import type { Speaker } from '../cluster/speaker.js';
+import type { NodeIdentity } from '../cluster/speaker.js';
 import type { Users } from '../cluster/users.js';
 import type { ClusterView } from '../cluster/view.js';
 import { Access } from '../service/access.js';
 import type { Connected } from '../reports/activity/connected-clients.js';
 import type { NodeReport } from '../reports/cluster-report.js';
 import { KeyLookup } from '../reports/key-lookup.js';
-import { TopologyNews, topologyOf } from '../service/topology.js';
+import { TopologyUpdates, topologyOf } from '../service/topology.js';
 import { KeyWatch } from '../store/watch/key-watch.js';
 import { ActivityWatch } from './activity-watch.js';
 import { ClientFailover } from './client-failover.js';
@@ -53,16 +53,16 @@ import type { ControlThreadOptions } from './control-thread.js';
 import { EccPlane } from './ecc-plane.js';
 import { CommitGauge, registerGauges } from './gauges.js';
 import { LogHealth } from './log-health.js';
-import type { NodePlane, NodePlaneParts } from './node-plane.js';
+import type { NodePlane, NodePlaneDeps } from './node-plane.js';
 import { Overviews } from './overviews.js';
 import { KnownStarts } from './known-starts.js';
 import { openProcessMemory, type ProcessMemory } from './process-memory.js';
-import { beatMs, newPulseMemory, pulseWriter } from './pulse.js';
+import { beatMs, newLivenessMemory, livenessWriter } from './pulse.js';
 import { RaftPlane } from './raft-plane.js';
 import { servesUsersOnly } from './redis-node.js';
 import { RedisPorts } from './redis-ports.js';
 import { ScriptSearch } from './script-search.js';
-import { newSpeaker } from './speaker-of-node.js';
+import { newNodeIdentity } from './speaker-of-node.js';
 import type { Calling } from './start-line.js';
 import { ConnectionLimit } from '../security/connection-limits.js';
 
@@ -115,9 +115,9 @@ export class Node {
   private readonly store: DataPlane;
   private readonly lease = newLeaseMemory();
   private readonly logHealth: LogHealth;
-  private readonly speaker: Speaker;
+  private readonly speaker: NodeIdentity;
   private readonly security: Security;
-  private readonly topology: TopologyNews;
+  private readonly topology: TopologyUpdates;
   private readonly service: RpcServer;
   private readonly activity: ActivityWatch;
   private readonly overviews: Overviews;
@@ -132,7 +132,7 @@ export class Node {
   private httpServer: HttpServer | undefined;
   /** What the log last said about the cluster; a view also changes with addresses, which would only repeat the line. */
   private loggedView = '';
-  private toldMap: ClusterMap | undefined;
+  private publishedMap: ClusterMap | undefined;
   /** What the topology was last read from. */
   private toldOf: readonly [ClusterView | undefined, ClusterMap | undefined] = [undefined, undefined];
   private stopMeasuring: () => void = () => undefined;
@@ -144,7 +144,7 @@ export class Node {
     this.config = config;
     this.logger = logger;
     this.listener = listener;
-    this.speaker = newSpeaker(config);
+    this.speaker = newNodeIdentity(config);
     this.logHealth = new LogHealth(config, logger, () => {
       // Clients that take this node for the leader or a primary would otherwise wait for it. A lone node has no others to send them to.
       this.store.setOutOfService(this.view?.size === 1 ? undefined : this.logHealth.problem);
@@ -158,7 +158,7 @@ export class Node {
     const watch = new KeyWatch();
     this.scripts = new NodeScripts(logger.child('scripts'), watch);
     this.scripts.engine.clusterVersion = () => this.view?.clusterVersion ?? 0;
-    const parts: NodePlaneParts = {
+    const deps: NodePlaneDeps = {
       config,
       logger,
       metrics: this.metrics,
@@ -174,12 +174,12 @@ export class Node {
       say: (line) => listener.onProgress?.(line),
       onFailure: (error) => this.fail(error),
     };
-    this.plane = config.ecc === undefined ? new RaftPlane(parts) : new EccPlane(parts, config.ecc);
+    this.plane = config.ecc === undefined ? new RaftPlane(deps) : new EccPlane(deps, config.ecc);
     const { speaker } = this;
     const { store } = this.plane;
     this.store = store;
     this.scripts.findElsewhere = new ScriptSearch(config.nodeId, store, this.security.dialer).find;
-    this.topology = new TopologyNews(() => topologyOf(config.mode, store));
+    this.topology = new TopologyUpdates(() => topologyOf(config.mode, store));
     const logins = new PasswordLogins({
       logger: logger.child('logins'),
       nowMs: () => performance.now(),
@@ -209,7 +209,7 @@ export class Node {
       stop: listener.onStopAsked,
       persistence: this.plane.persistence,
     });
-    this.overviews = new Overviews(this.admin, calling.wayIn);
+    this.overviews = new Overviews(this.admin, calling.connectionArguments);
     const budgets = new LargeValueBudgets();
     const linkPeer = config.ecc === undefined ? undefined : speaker;
     this.pubSub = new PubSub({
@@ -333,8 +333,8 @@ export class Node {
     }
     if (config.httpListen !== undefined) await this.startHttp(config.httpListen);
     await this.plane.persistence?.read();
-    const pulse = newPulseMemory();
-    const beat = pulseWriter(pulse);
+    const pulse = newLivenessMemory();
+    const beat = livenessWriter(pulse);
     const { timings, ecc } = config;
     this.stopMeasuring = measureEventLoopDelay(this.metrics.histogram('eventLoopDelay', {}), {
       periodMs: beatMs(Math.min(timings.hangMs, ecc?.timings.leaseMs ?? Infinity)),
@@ -385,7 +385,7 @@ export class Node {
 
   private onControlEvents(events: readonly ControlEvent[]): void {
     this.store.onEvents(events);
-    this.maybeTellTopology();
+    this.maybePublishTopology();
     for (const event of events) {
       if (event.type === 'view') this.onView(event.view);
       else if (event.type === 'obstacle') this.listener.onObstacle(event.message);
@@ -397,7 +397,7 @@ export class Node {
         this.metrics.counter('refusedConnections', { reason: event.reason }).add();
       }
     }
-    this.maybeTellMap();
+    this.maybePublishMap();
     if (events.some(({ type }) => type === 'discovery' || type === 'users' || type === 'view')) this.updateFailover();
   }
 
@@ -414,11 +414,11 @@ export class Node {
     this.logger.error({}, `${told}; start this one as it was, with --cluster-secret-file or certificates`);
   }
 
-  private maybeTellTopology(): void {
+  private maybePublishTopology(): void {
     const { currentView, ecc } = this.store;
     if (currentView === this.toldOf[0] && ecc?.map === this.toldOf[1]) return;
     this.toldOf = [currentView, ecc?.map];
-    this.topology.maybeTell();
+    this.topology.maybePublish();
   }
 
   private onView(view: ClusterView): void {
@@ -427,19 +427,19 @@ export class Node {
     if (told !== this.loggedView) this.logger.info({ role, term, leader, up, size }, 'view of the cluster changed');
     this.loggedView = told;
     this.starts.onView(view);
-    this.service.toldVersion = view.clusterVersion;
+    this.service.publishedVersion = view.clusterVersion;
     this.pubSub.notifications.onSetting(view.keyEvents ?? '');
     this.activity.events.onView(view, Date.now());
     this.listener.onView(view, this.store.ecc);
   }
 
-  private maybeTellMap(): void {
+  private maybePublishMap(): void {
     const { currentView, ecc } = this.store;
-    if (ecc === undefined || ecc.map === this.toldMap || currentView === undefined) return;
+    if (ecc === undefined || ecc.map === this.publishedMap || currentView === undefined) return;
     const self = { nodeId: this.config.nodeId, incarnation: ecc.incarnation };
-    const empty = groupsThatLost('began-empty', this.toldMap, ecc.map, self).join(' ');
-    const lost = groupsThatLost('declared', this.toldMap, ecc.map, self).join(' ');
-    const undone = groupsThatLost('undone', this.toldMap, ecc.map, self).join(' ');
+    const empty = groupsThatLost('began-empty', this.publishedMap, ecc.map, self).join(' ');
+    const lost = groupsThatLost('declared', this.publishedMap, ecc.map, self).join(' ');
+    const undone = groupsThatLost('undone', this.publishedMap, ecc.map, self).join(' ');
     if (undone !== '') this.logger.warn({ groups: undone }, UNDONE);
     if (lost !== '') {
       this.logger.warn(
@@ -453,7 +453,7 @@ export class Node {
         'all nodes have been started anew: what the cluster held is gone, it begins empty',
       );
     }
-    this.toldMap = ecc.map;
+    this.publishedMap = ecc.map;
     this.activity.events.onMap(ecc.map, Date.now());
     const epochs = ecc.map.groups.map(({ epoch }) => epoch).join(' ');
     this.logger.info({ mapIndex: ecc.mapIndex, epochs }, 'cluster map changed');
@@ -538,7 +538,7 @@ export class Node {
       health: () => healthOf(this.notServing),
       metrics: () => withTimeout(this.commitGauge.refresh(), SCRAPE_WAIT_MS).then(() => expose(this.metrics)),
       readiness: () => healthOf(this.logHealth.problem ?? this.store.notReady),
-      overview: (sinceMs, visitor) => this.overviews.read(sinceMs, visitor),
+      overview: (sinceMs, authContext) => this.overviews.read(sinceMs, authContext),
       keys: new KeyLookup(this.service),
       hostNames: [this.config.advertiseHost],
       showsKeysToUsersOnly: servesUsersOnly(this.config, listen),
@@ -548,7 +548,7 @@ export class Node {
   private controlOptions(): ControlOptions {
     const { config } = this;
     const redisClusterAddress = this.redisPorts.sharedAddressOf('cluster');
-    const resumes = this.plane.persistence?.inheritance.lives ?? [];
+    const resumes = this.plane.persistence?.restoredImages.lives ?? [];
     return {
       speaker: { ...this.speaker, redisClusterAddress },
       founders: config.founders,

@@ -2,7 +2,7 @@
 import type { Checkpoints } from '../actors/ecc/disk/checkpoints.js';
 import { DISK_RULES } from '../actors/ecc/disk/value-disk.js';
 import type { SlabPool } from '../store/slab-pool.js';
-import { Inheritance, type InheritanceListener } from '../actors/ecc/inheritance.js';
+import { RestoredImages, type RestoredImagesListener } from '../actors/ecc/inheritance.js';
 import { isMediaError, ValueFolder } from '../disk/value-folder.js';
 import { presentBytes, presentTime } from '../base/amounts.js';
 import { MalformedBytes } from '../base/byte-reader.js';
@@ -12,7 +12,7 @@ import type { GroupMember } from '../cluster/cluster-map.js';
 import type { Persist } from '../cluster/members.js';
 import { discard, type GroupImage, heldBytesOf } from '../replication/group-image.js';
 import { decodeImage, encodeImage, type ImageSource, type ReadImage } from '../replication/image-codec.js';
-import { JournalReplay, type ReadJournal, type ReplayParts } from '../replication/journal-replay.js';
+import { JournalReplay, type ReadJournal, type ReplayDeps } from '../replication/journal-replay.js';
 import type { PersistenceReport } from '../reports/cluster-report.js';
 import { lackOfDisk } from '../reports/status/sentences.js';
 import { STANDARD_LAYOUT } from '../store/layout.js';
@@ -23,7 +23,7 @@ const TELL_PROGRESS_MS = 2_000;
 /** Times what a node holds: its images, a journal as long, and what is being written. */
 const ROOM_WITH_JOURNAL = 2.5;
 
-export interface PersistenceParts extends Pick<CopyKeeperDeps, 'isClusterServing' | 'settleMs'> {
+export interface PersistenceDeps extends Pick<CopyKeeperDeps, 'isClusterServing' | 'settleMs'> {
   readonly self: GroupMember;
   readonly dataFolder: string;
   /** The memory cap; Infinity: there is none. */
@@ -35,17 +35,17 @@ export interface PersistenceParts extends Pick<CopyKeeperDeps, 'isClusterServing
   readonly persist: () => Persist;
   readonly heldBytes: () => number;
   readonly checkpoints: () => Checkpoints | undefined;
-  readonly codecOf: ReplayParts['codecOf'];
+  readonly codecOf: ReplayDeps['codecOf'];
   /** To the person who waits for the node. */
   readonly say: (line: string) => void;
 }
 
 export class Persistence {
-  readonly inheritance: Inheritance;
+  readonly restoredImages: RestoredImages;
   /** Only read by others. */
   isReading = false;
   readonly folder: ValueFolder;
-  private readonly parts: PersistenceParts;
+  private readonly deps: PersistenceDeps;
   private readonly copies: CopyKeeper;
   /** Groups of which the file is of no use. */
   private readonly unread: number[] = [];
@@ -55,31 +55,31 @@ export class Persistence {
   private hasWarned = false;
   private timer: NodeJS.Timeout | undefined;
 
-  constructor(parts: PersistenceParts) {
-    this.parts = parts;
-    this.folder = new ValueFolder(parts.dataFolder);
-    this.copies = new CopyKeeper({ ...parts, values: this.folder });
-    const listener: InheritanceListener = {
+  constructor(deps: PersistenceDeps) {
+    this.deps = deps;
+    this.folder = new ValueFolder(deps.dataFolder);
+    this.copies = new CopyKeeper({ ...deps, values: this.folder });
+    const listener: RestoredImagesListener = {
       onSpent: (group) => this.remove(group),
       onIrreplaceable: (reason) => this.copies.keep(reason),
     };
-    this.inheritance = new Inheritance(parts.self, listener, parts.pool);
+    this.restoredImages = new RestoredImages(deps.self, listener, deps.pool);
   }
 
   get report(): PersistenceReport {
-    const { maxBytes, heldBytes } = this.parts;
-    const persist = this.parts.persist();
+    const { maxBytes, heldBytes } = this.deps;
+    const persist = this.deps.persist();
     // A cache grows to its cap: who gives one hears of a small disk on the first day.
     const bytes = maxBytes === Infinity ? heldBytes() : maxBytes;
     const withJournal = ROOM_WITH_JOURNAL * bytes + 2 * DISK_RULES.leastJournalBytes;
     const neededBytes = Math.ceil(persist === 'off' ? 0 : persist === 'stop' ? bytes : withJournal);
-    const { unsavedGroups = 0, failure = '' } = this.parts.checkpoints() ?? {};
+    const { unsavedGroups = 0, failure = '' } = this.deps.checkpoints() ?? {};
     return { persist, neededBytes, freeBytes: this.freeBytes, unsavedGroups, failure };
   }
 
   /** Changes nothing in the folder, which may still be another process's. Rejects with CONFIG_INVALID. */
   async read(): Promise<void> {
-    const { self, say } = this.parts;
+    const { self, say } = this.deps;
     const startedAtMs = performance.now();
     const refuse = (error: unknown): never => this.refuse(reasonOf(error), READABLE);
     const [groups, files] = await Promise.all([this.folder.groups(), this.folder.journalFiles()]).catch(refuse);
@@ -89,10 +89,10 @@ export class Persistence {
     this.isReading = true;
     const read = await this.readImages(groups, files.length > 0, onFile);
     const { images, journal } = await this.replay(read, files, onFile);
-    for (const image of images) this.inheritance.add(image);
+    for (const image of images) this.restoredImages.add(image);
     if (this.unread.length > 0 || (await this.copies.hasUndecidedFiles().catch(refuse)))
-      this.inheritance.noteUnreadFile();
-    if (journal !== undefined) this.parts.checkpoints()?.continueFrom(journal);
+      this.restoredImages.noteUnreadFile();
+    if (journal !== undefined) this.deps.checkpoints()?.continueFrom(journal);
     this.isReading = false;
     const bytes = images.reduce((sum, image) => sum + heldBytesOf(image), 0);
     const time = presentTime(performance.now() - startedAtMs);
@@ -104,7 +104,7 @@ export class Persistence {
     hasJournal: boolean,
     onFile: () => void,
   ): Promise<readonly ReadImage[]> {
-    const { maxBytes } = this.parts;
+    const { maxBytes } = this.deps;
     const images: ReadImage[] = [];
     let bytes = 0;
     for (const group of groups) {
@@ -117,7 +117,7 @@ export class Persistence {
         bytes += image.cut === undefined ? more : 0;
         images.push(image);
       } else if (image.lives.length === 0 || (image.hasDeparted === true && !hasJournal)) {
-        discard(image, this.inheritance.pool);
+        discard(image, this.restoredImages.pool);
         this.unread.push(group);
       } else this.refuseForMemory();
     }
@@ -129,8 +129,8 @@ export class Persistence {
     files: readonly number[],
     onFile: () => void,
   ): Promise<{ readonly images: readonly ReadImage[]; readonly journal: ReadJournal | undefined }> {
-    const { logger, codecOf, maxBytes } = this.parts;
-    const replay = new JournalReplay(read, { pool: this.inheritance.pool, layout: STANDARD_LAYOUT, codecOf });
+    const { logger, codecOf, maxBytes } = this.deps;
+    const replay = new JournalReplay(read, { pool: this.restoredImages.pool, layout: STANDARD_LAYOUT, codecOf });
     for (const number of files) {
       onFile();
       const take = function* (source: ImageSource): Generator<void, void> {
@@ -145,7 +145,7 @@ export class Persistence {
     }
     for (const number of replay.damagedFiles) {
       const file = this.folder.journalOf(number);
-      this.inheritance.noteUnreadFile();
+      this.restoredImages.noteUnreadFile();
       logger.warn(
         { file },
         'a file of the journal is damaged or missing: what rests on it is refilled from other nodes',
@@ -166,7 +166,7 @@ export class Persistence {
     look();
     this.timer = setInterval(look, LOOK_AT_DISK_MS).unref();
     await this.chores;
-    this.parts.checkpoints()?.open();
+    this.deps.checkpoints()?.open();
   }
 
   async stop(): Promise<void> {
@@ -176,7 +176,7 @@ export class Persistence {
 
   /** After `stop`. Rejects with DISK_FULL if one of them could not be written, having written the others. */
   async write(all: readonly GroupImage[]): Promise<void> {
-    const { self, say, checkpoints } = this.parts;
+    const { self, say, checkpoints } = this.deps;
     const { others: images = all, closed } = checkpoints()?.finish(all) ?? {};
     const startedAtMs = performance.now();
     const progress = new Progress(say);
@@ -207,8 +207,8 @@ export class Persistence {
   }
 
   private async readGroup(group: number): Promise<ReadImage | undefined> {
-    const { logger } = this.parts;
-    const memory = { pool: this.inheritance.pool, layout: STANDARD_LAYOUT };
+    const { logger } = this.deps;
+    const memory = { pool: this.restoredImages.pool, layout: STANDARD_LAYOUT };
     const file = this.folder.imageOf(group);
     try {
       const image = await this.folder.read(file, (source) => decodeImage(source, memory));
@@ -224,7 +224,7 @@ export class Persistence {
   }
 
   private refuseForMemory(): never {
-    this.refuse(`they take more than ${presentBytes(this.parts.maxBytes)}`, 'give it the --max-memory that it had');
+    this.refuse(`they take more than ${presentBytes(this.deps.maxBytes)}`, 'give it the --max-memory that it had');
   }
 
   /** To go on without them would lose them for a reason that a person can mend. */
@@ -241,15 +241,15 @@ export class Persistence {
   }
 
   private async lookAtDisk(): Promise<void> {
-    this.freeBytes = await this.folder.roomBytes();
-    const lack = lackOfDisk(this.parts.self.nodeId, this.report);
-    if (lack !== undefined && !this.hasWarned) this.parts.logger.warn({ folder: this.folder.path }, lack);
+    this.freeBytes = await this.folder.availableBytes();
+    const lack = lackOfDisk(this.deps.self.nodeId, this.report);
+    if (lack !== undefined && !this.hasWarned) this.deps.logger.warn({ folder: this.folder.path }, lack);
     this.hasWarned = lack !== undefined;
   }
 
   private later(chore: () => Promise<void>): void {
     this.chores = this.chores.then(chore).catch((error: unknown) => {
-      this.parts.logger.warn(errorFields(error), 'the folder of values cannot be looked after');
+      this.deps.logger.warn(errorFields(error), 'the folder of values cannot be looked after');
     });
   }
 }

@@ -8,7 +8,7 @@ const BEAT_MS = 200;
 const BEAT_SHARE = 0.4;
 
 /** Shared by the two threads; starts at 0. */
-export function newPulseMemory(): SharedArrayBuffer {
+export function newLivenessMemory(): SharedArrayBuffer {
   return newPublishedNumbers(NAMES);
 }
 
@@ -18,14 +18,14 @@ export function beatMs(limitMs: number): number {
 }
 
 /** Gives what beats once. It is to be called every `beatMs` for as long as this thread's event loop turns. */
-export function pulseWriter(memory: SharedArrayBuffer): () => void {
+export function livenessWriter(memory: SharedArrayBuffer): () => void {
   const writer = new NumbersWriter(memory, NAMES);
   let beats = 0;
   return () => writer.publish({ beats: ++beats });
 }
 
 /** How often it has beaten. */
-export function pulseReader(memory: SharedArrayBuffer): () => number {
+export function livenessReader(memory: SharedArrayBuffer): () => number {
   const reader = new NumbersReader(memory, NAMES);
   return () => reader.read().beats;
 }

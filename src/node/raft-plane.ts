@@ -14,9 +14,9 @@ import type { ClusterView } from '../cluster/view.js';
 import type { Caller, KvRequest } from '../store/requests.js';
 import { SegmentKvStore } from '../store/segment-kv-store.js';
 import type { SegmentStore } from '../store/segment-store.js';
-import { KeyNews } from '../store/watch/key-news.js';
+import { KeyEventBuffer } from '../store/watch/key-news.js';
 import { compressionOf } from './config.js';
-import type { NodePlane, NodePlaneParts } from './node-plane.js';
+import type { NodePlane, NodePlaneDeps } from './node-plane.js';
 
 export class RaftPlane implements NodePlane, DataPlane {
   readonly store = this;
@@ -40,7 +40,7 @@ export class RaftPlane implements NodePlane, DataPlane {
     watch,
     memory,
     onFailure,
-  }: NodePlaneParts) {
+  }: NodePlaneDeps) {
     this.forwarder = new LinkForwarder({
       self: { clusterId: () => this.currentView?.clusterId ?? '', clientAddress: speaker.clientAddress },
       logger: logger.child('forwarder'),
@@ -57,7 +57,7 @@ export class RaftPlane implements NodePlane, DataPlane {
       submit,
     });
     this.compression = compression;
-    const news = new KeyNews(watch);
+    const news = new KeyEventBuffer(watch);
     const store: SegmentKvStore = new SegmentKvStore({ packer: compression.packer, news, pool: memory.pool });
     this.kvStore = store;
     const stateMachine = new StateMachine(store);

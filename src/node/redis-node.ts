@@ -13,7 +13,7 @@ import { LIMITS } from '../base/limits.js';
 import type { NodePlane } from './node-plane.js';
 import { ownResidentBytes } from '../system/resident-memory.js';
 
-export interface RedisNodeParts {
+export interface RedisNodeDeps {
   readonly config: NodeConfig;
   readonly plane: NodePlane;
   readonly service: RpcServer;
@@ -31,8 +31,8 @@ export interface PortRole {
   readonly broker?: RedisNode['broker'];
 }
 
-export function describeNode(parts: RedisNodeParts, listen: string, role: PortRole): RedisNode {
-  const { config, plane: nodePlane, service, scripts, pubSub, runId } = parts;
+export function describeNode(deps: RedisNodeDeps, listen: string, role: PortRole): RedisNode {
+  const { config, plane: nodePlane, service, scripts, pubSub, runId } = deps;
   const { serverMode, owners, broker = pubSub } = role;
   const plane = nodePlane.store;
   return {

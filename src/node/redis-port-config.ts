@@ -1,6 +1,6 @@
 /** Resolves the settings of the three ports that speak the Redis protocol: where each listens, and where clients reach it. */
 import { isLoopback, parseAddress } from '../base/address.js';
-import type { Place } from '../cluster/default-layout.js';
+import type { DefaultNode } from '../cluster/default-layout.js';
 import type { NodeOptions } from './node-options.js';
 import { address, invalid } from './option-checks.js';
 import { SETTINGS } from './settings.js';
@@ -28,7 +28,11 @@ type ListenSetting = 'redisListen' | 'redisClusterListen' | 'sentinelListen';
 type AdvertiseSetting = 'redisAdvertise' | 'sentinelAdvertise' | 'sentinelMasterAdvertise';
 
 /** Throws CONFIG_INVALID. */
-export function resolveRedisPorts(options: NodeOptions, defaults: Place, advertiseHost: string): RedisPortsConfig {
+export function resolveRedisPorts(
+  options: NodeOptions,
+  defaults: DefaultNode,
+  advertiseHost: string,
+): RedisPortsConfig {
   const resolve = (setting: ListenSetting, advertiseSetting: AdvertiseSetting): RedisPortConfig | undefined => {
     const isRequested = options[setting] !== undefined;
     const text = options[setting] ?? defaults[setting];

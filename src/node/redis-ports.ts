@@ -9,10 +9,10 @@ import type { Sentinel } from '../redis/sentinel/sentinel.js';
 import type { Connected } from '../reports/activity/connected-clients.js';
 import type { PortGuard } from '../security/port-guard.js';
 import type { RedisPortConfig } from './redis-port-config.js';
-import { describeNode, type PortRole, type RedisNodeParts } from './redis-node.js';
+import { describeNode, type PortRole, type RedisNodeDeps } from './redis-node.js';
 import { SlotOwnersOfNode } from './redis-slot-owners.js';
 
-export interface RedisPortsDeps extends RedisNodeParts {
+export interface RedisPortsDeps extends RedisNodeDeps {
   readonly sentinel: Sentinel;
   readonly logger: Logger;
   /** Returns the connection limit and the TLS settings for one port. */

@@ -12,7 +12,7 @@ import { fetchMap, fetchNodeActivity, fetchNodeReport } from '../grpc/cluster-cl
 import { DcacheError } from '../base/errors.js';
 import type { MapReport } from '../cluster/map-report.js';
 import type { Member } from '../cluster/members.js';
-import type { Founder, Speaker } from '../cluster/speaker.js';
+import type { Founder, NodeIdentity } from '../cluster/speaker.js';
 import type { ClusterView } from '../cluster/view.js';
 import type { MemoryRules } from '../store/reclaim/memory-cap.js';
 import type { NodeConfig } from './config.js';
@@ -56,11 +56,11 @@ class AnswerTimes {
   }
 }
 
-export interface ReportParts {
+export interface ReportDeps {
   readonly config: NodeConfig;
   readonly plane: DataPlane;
   readonly activity: ActivityWatch;
-  readonly speaker: Speaker;
+  readonly speaker: NodeIdentity;
   /** To the other nodes. */
   readonly dialer: Dialer;
   /** Undefined until the control thread is up. */
@@ -81,20 +81,20 @@ export interface ReportParts {
 }
 
 export class Reports {
-  private readonly parts: ReportParts;
+  private readonly deps: ReportDeps;
   private readonly startedAtMs = performance.now();
   /** By node id. */
   private readonly answers = new Map<string, AnswerTimes>();
 
-  constructor(parts: ReportParts) {
-    this.parts = parts;
+  constructor(deps: ReportDeps) {
+    this.deps = deps;
   }
 
   async ofThisNode(): Promise<NodeReport> {
-    const { config, plane, speaker, persistence } = this.parts;
+    const { config, plane, speaker, persistence } = this.deps;
     const view = plane.currentView;
-    const control = this.parts.control();
-    const [raft, sending] = await Promise.all([control?.status(), control?.snapshotsOnTheWay()]);
+    const control = this.deps.control();
+    const [raft, sending] = await Promise.all([control?.status(), control?.snapshotsInFlight()]);
     const { keys, bytes, bytesFor } = plane.storeStats;
     const { packed } = plane;
     return {
@@ -105,8 +105,8 @@ export class Reports {
       clientAddress: speaker.clientAddress,
       controlAddress: speaker.controlAddress,
       httpAddress: speaker.httpAddress,
-      redisAddress: this.parts.redisAddress(),
-      sentinel: this.parts.sentinel(),
+      redisAddress: this.deps.redisAddress(),
+      sentinel: this.deps.sentinel(),
       role: view?.role ?? 'starting',
       term: view?.term ?? 0,
       commit: raft?.hardState.commit ?? 0,
@@ -131,14 +131,14 @@ export class Reports {
       reachable: view?.up ?? 1,
       ...(plane.ecc?.memory ?? memoryUnder(config.memoryRules, bytes)),
       ecc: plane.ecc && config.ecc && { ...eccReport(plane.ecc, config.ecc), persistence: persistence?.report },
-      supervised: this.parts.restart !== undefined,
-      startCommand: this.parts.startCommand,
+      supervised: this.deps.restart !== undefined,
+      startCommand: this.deps.startCommand,
       snapshots: (sending ?? []).flatMap((snapshot) => snapshotReport(snapshot, view)),
     };
   }
 
   async ofCluster(): Promise<ClusterReport> {
-    const { config, plane } = this.parts;
+    const { config, plane } = this.deps;
     const own = await this.ofThisNode();
     const members = plane.currentView?.members ?? [];
     const known = members.length > 0 ? members : config.founders.map(notHeardOf);
@@ -159,7 +159,7 @@ export class Reports {
   }
 
   async activityOfCluster(withinMs: number): Promise<readonly NodeActivity[]> {
-    const { config, plane, activity, dialer } = this.parts;
+    const { config, plane, activity, dialer } = this.deps;
     const others = (plane.currentView?.members ?? []).filter(({ nodeId }) => nodeId !== config.nodeId);
     const found = await Promise.all(
       others.map(({ clientAddress }) =>
@@ -176,13 +176,13 @@ export class Reports {
 
   /** A node that does not answer is down as far as anybody can tell. */
   async ofOther(member: ListedNode): Promise<NodeReport> {
-    const { starts, config } = this.parts;
+    const { starts, config } = this.deps;
     const startedAtMs = performance.now();
     const report = await unlessUnreachable(member.clientAddress, (...asked) =>
-      fetchNodeReport(...asked, this.parts.dialer),
+      fetchNodeReport(...asked, this.deps.dialer),
     );
     const ms = performance.now() - startedAtMs;
-    const own = this.parts.plane.currentView?.clusterId ?? report?.clusterId;
+    const own = this.deps.plane.currentView?.clusterId ?? report?.clusterId;
     // The address of a dead node may have been given to another cluster.
     const isOurs = report !== undefined && (report.clusterId === '' || report.clusterId === own);
     if (!isOurs) return { ...downReport(member, config.mode), startCommand: starts.commandOf(member.nodeId) };
@@ -194,13 +194,13 @@ export class Reports {
 
   /** This node's own unless another one has applied more. */
   private async newestMap(others: readonly NodeReport[]): Promise<MapReport> {
-    const own = mapOf(this.parts.plane);
+    const own = mapOf(this.deps.plane);
     const ahead = others.reduce<NodeReport | undefined>(
       (best, node) => (indexOf(node) > (best === undefined ? own.mapIndex : indexOf(best)) ? node : best),
       undefined,
     );
     return (
-      (ahead && (await unlessUnreachable(ahead.clientAddress, (...asked) => fetchMap(...asked, this.parts.dialer)))) ??
+      (ahead && (await unlessUnreachable(ahead.clientAddress, (...asked) => fetchMap(...asked, this.deps.dialer)))) ??
       own
     );
   }

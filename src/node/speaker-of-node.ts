@@ -4,11 +4,11 @@ import { parseAddress } from '../base/address.js';
 import { assert } from '../base/assert.js';
 import { isIncarnation } from '../base/ids.js';
 import { FIRST_CLUSTER_VERSION, NEWEST_CLUSTER_VERSION } from '../cluster/cluster-version.js';
-import { foundersDigest, PEER_PROTOCOL, type Speaker } from '../cluster/speaker.js';
+import { foundersDigest, PEER_PROTOCOL, type NodeIdentity } from '../cluster/speaker.js';
 import type { NodeConfig } from './config.js';
 
 /** Draws the incarnation, so it is called once in a process life. Raft id, cluster id and version are the control side's to fill in. */
-export function newSpeaker(config: NodeConfig): Speaker {
+export function newNodeIdentity(config: NodeConfig): NodeIdentity {
   const incarnation = randomInt(1, 2 ** 48 - 1);
   assert(isIncarnation(incarnation), 'an incarnation is drawn from its range');
   const advertised = (listen: string): string => `${config.advertiseHost}:${parseAddress(listen)?.port ?? 0}`;

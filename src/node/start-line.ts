@@ -4,7 +4,7 @@
  */
 import { isAbsolute, resolve } from 'node:path';
 import { quoted } from '../base/shell-words.js';
-import type { WayIn } from '../reports/status/typed-commands.js';
+import type { ConnectionArguments } from '../reports/status/typed-commands.js';
 import type { NodeConfig } from './config.js';
 import type { NodeOptions } from './node-options.js';
 import { flagOf, SETTING_NAMES, settingOf, type SettingName } from './settings.js';
@@ -12,12 +12,15 @@ import { flagOf, SETTING_NAMES, settingOf, type SettingName } from './settings.j
 /** How people call this program to start the node again, and to ask its cluster. */
 export interface Calling {
   readonly startCommand: string;
-  readonly wayIn: WayIn;
+  readonly connectionArguments: ConnectionArguments;
 }
 
 /** @param program as a shell finds it, quoted */
 export function callingOf(options: NodeOptions, config: NodeConfig, program: string): Calling {
-  return { startCommand: startLine(options, config, program), wayIn: { program, flags: tlsFlag(config) } };
+  return {
+    startCommand: startLine(options, config, program),
+    connectionArguments: { program, flags: tlsFlag(config) },
+  };
 }
 
 /** What a client needs to know to believe the nodes. */

@@ -3,7 +3,7 @@ import { openLogger } from '../system/logger.js';
 import { DcacheError } from '../base/errors.js';
 import type { Logger } from '../base/log.js';
 import { isExposed, nodesOf, resolveConfig, type NodeConfig } from './config.js';
-import { placeOf } from '../cluster/default-layout.js';
+import { nodeNumberOf } from '../cluster/default-layout.js';
 import { Node, type NodeListener } from './node.js';
 import type { NodeOptions } from './node-options.js';
 import { callingOf, type Calling } from './start-line.js';
@@ -24,7 +24,7 @@ export interface StartedNode {
  * @param program how a shell calls it, for whoever has to start the node again
  */
 export async function startNode(options: NodeOptions, listener: NodeListener, program: string): Promise<StartedNode> {
-  const fixed = options.id === undefined ? undefined : (placeOf(options.id) ?? 1);
+  const fixed = options.id === undefined ? undefined : (nodeNumberOf(options.id) ?? 1);
   const machine = readMachineLimits();
   const startAt = (number: number): Promise<StartedNode> => {
     const config = resolveConfig(options, number, machine);

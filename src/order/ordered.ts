@@ -48,7 +48,7 @@ interface Turn {
   readonly index: number;
 }
 
-export class Ordered<Question, Answer> {
+export class CountedBTree<Question, Answer> {
   count = 0;
   private readonly store: PageStore<Question, Answer>;
   private readonly keyBytes: number;
@@ -74,8 +74,8 @@ export class Ordered<Question, Answer> {
   static *open<Question, Answer>(
     store: PageStore<Question, Answer>,
     options: OrderedOptions,
-  ): Generator<Question, Ordered<Question, Answer>, Answer> {
-    return new Ordered(store, options, yield* store.get(ROOT));
+  ): Generator<Question, CountedBTree<Question, Answer>, Answer> {
+    return new CountedBTree(store, options, yield* store.get(ROOT));
   }
 
   get isSaved(): boolean {
@@ -121,14 +121,14 @@ export class Ordered<Question, Answer> {
   }
 
   /** How many come before `key`, whether it is there or not. Sorted elements only. */
-  *placeOf(key: Uint8Array): Generator<Question, number, Answer> {
+  *rankOf(key: Uint8Array): Generator<Question, number, Answer> {
     let [page, place] = [this.root, 0];
     for (let level = this.height; level > 0; level--) {
       const index = page.childFor(key);
       place += page.countBefore(index);
       page = this.pages.get(page.numberAt(index)) ?? (yield* this.child(page, index, level - 1));
     }
-    return place + page.placeOf(key);
+    return place + page.rankOf(key);
   }
 
   *insert(place: number, element: Uint8Array): Generator<Question, void, Answer> {
@@ -270,15 +270,15 @@ export class Ordered<Question, Answer> {
 
   /**
    * Upwards from a page that has lost some elements: empty pages go, and small ones are joined with a neighbour.
-   * @param beginsAnew it has lost its first one, and somebody may look at that
+   * @param restartsEmpty it has lost its first one, and somebody may look at that
    */
-  private *mend(path: readonly Turn[], shrunk: Page, beginsAnew: boolean): Generator<Question, void, Answer> {
+  private *mend(path: readonly Turn[], shrunk: Page, restartsEmpty: boolean): Generator<Question, void, Answer> {
     let page = shrunk;
     for (const [level, turn] of path.toReversed().entries()) {
       const { page: parent, number, index } = turn;
       if (page.length === 0) this.drop(turn, index, level);
       else {
-        if (beginsAnew && !bytesEqual(this.firstOf(page, level), parent.firstAt(index))) {
+        if (restartsEmpty && !bytesEqual(this.firstOf(page, level), parent.firstAt(index))) {
           parent.splice(
             index,
             1,

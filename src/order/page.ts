@@ -84,7 +84,7 @@ export class Page {
   }
 
   /** Of sorted elements, how many are lower than `key`. */
-  placeOf(key: Uint8Array): number {
+  rankOf(key: Uint8Array): number {
     return this.search(0, (index) => this.compare(this.itemAt(index), index, key) >= 0);
   }
 

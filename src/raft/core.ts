@@ -4,7 +4,7 @@
  * (changing the group); raft.ts brings each message to its place.
  */
 import { assert } from '../base/assert.js';
-import { Patience } from '../base/patience.js';
+import { AdaptiveTimeout } from '../base/patience.js';
 import type { ResolvedConfig } from './config.js';
 import { RaftLog } from './log.js';
 import type { PeerMessage } from './messages.js';
@@ -57,7 +57,7 @@ export class RaftCore {
   /** When a leader was heard last, and in which term. */
   private leaderHeardAt = 0;
   private leaderHeardIn = 0;
-  private readonly patience: Patience;
+  private readonly patience: AdaptiveTimeout;
 
   /** May be sent at once. */
   messages: PeerMessage[] = [];
@@ -74,7 +74,7 @@ export class RaftCore {
     this.log = new RaftLog(config.storage, config.maxCommittedBytesPerReady);
     this.tracker = new Tracker(config);
     const { electionTicks, maxPatience } = config;
-    this.patience = new Patience(electionTicks, maxPatience, REMEMBERED_TIMEOUTS * electionTicks);
+    this.patience = new AdaptiveTimeout(electionTicks, maxPatience, REMEMBERED_TIMEOUTS * electionTicks);
   }
 
   onTick(): void {
@@ -90,7 +90,7 @@ export class RaftCore {
   }
 
   /** How many times as long as usual this node waits for others, from 1 on. */
-  get patienceNow(): number {
+  get timeoutFactorNow(): number {
     return this.patience.limit(this.ticks) / this.config.electionTicks;
   }
 

@@ -156,7 +156,7 @@ function sendTimeoutNow(core: RaftCore, to: number): void {
 export function tickLeader(core: RaftCore): void {
   core.heartbeatElapsed++;
   core.onTick();
-  if (core.electionElapsed >= core.config.electionTicks * core.patienceNow) {
+  if (core.electionElapsed >= core.config.electionTicks * core.timeoutFactorNow) {
     core.electionElapsed = 0;
     if (core.config.checkQuorum) checkQuorum(core);
     core.leadTransferee = 0;

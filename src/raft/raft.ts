@@ -149,13 +149,13 @@ export function forgetLeader(core: RaftCore): void {
 
 /** On which of the next ticks, counted from 1, the first thing happens that is not counting. */
 export function ticksUntilDue(core: RaftCore): number {
-  const { role, config, electionElapsed, heartbeatElapsed, patienceNow, randomizedElectionTicks } = core;
+  const { role, config, electionElapsed, heartbeatElapsed, timeoutFactorNow, randomizedElectionTicks } = core;
   if (role !== 'leader') {
     return isPromotable(core)
-      ? Math.max(1, Math.ceil(randomizedElectionTicks * patienceNow) - electionElapsed)
+      ? Math.max(1, Math.ceil(randomizedElectionTicks * timeoutFactorNow) - electionElapsed)
       : Infinity;
   }
-  const untilQuorum = Math.ceil(config.electionTicks * patienceNow) - electionElapsed;
+  const untilQuorum = Math.ceil(config.electionTicks * timeoutFactorNow) - electionElapsed;
   return Math.max(1, Math.min(config.heartbeatTicks - heartbeatElapsed, untilQuorum));
 }
 
@@ -165,7 +165,7 @@ export function tick(core: RaftCore): void {
     return;
   }
   core.onTick();
-  if (core.electionElapsed < core.randomizedElectionTicks * core.patienceNow || !isPromotable(core)) return;
+  if (core.electionElapsed < core.randomizedElectionTicks * core.timeoutFactorNow || !isPromotable(core)) return;
   core.electionElapsed = 0;
   maybeCampaign(core, core.config.preVote ? 'pre-election' : 'election');
 }

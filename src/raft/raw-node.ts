@@ -185,7 +185,7 @@ export class RawNode {
 
   /** How many times as long as usual this node waits for others at present; see `maxPatience`. */
   get patience(): number {
-    return this.core.patienceNow;
+    return this.core.timeoutFactorNow;
   }
 
   /** Who votes. */

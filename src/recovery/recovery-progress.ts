@@ -34,9 +34,9 @@ export interface NodeRecovery {
 
 export type Transfer = NonNullable<FeederReport['ecc']>['transfers'][number];
 
-/** @param reports as transfersUnderWay has them */
+/** @param reports as transfersInProgress has them */
 export function recoveryProgress(reports: readonly FeederReport[]): readonly NodeRecovery[] {
-  const streams = transfersUnderWay(reports);
+  const streams = transfersInProgress(reports);
   const nodeIds = [...new Set(streams.map(({ nodeId }) => nodeId))].sort();
   return nodeIds.map((nodeId) =>
     sumOf(
@@ -52,7 +52,7 @@ export function recoveryProgress(reports: readonly FeederReport[]): readonly Nod
  * @param reports of all nodes that answer. What is told of a process life that is over does not count, and of two nodes that tell of
  * the same stream, one of which leads no more, the one counts that is further.
  */
-export function transfersUnderWay(reports: readonly FeederReport[]): readonly Transfer[] {
+export function transfersInProgress(reports: readonly FeederReport[]): readonly Transfer[] {
   const lives = new Map(reports.map(({ nodeId, ecc }) => [nodeId, ecc?.incarnation]));
   const streams = new Map<string, Transfer>();
   for (const transfer of reports.flatMap(({ ecc }) => ecc?.transfers ?? [])) {

@@ -7,7 +7,7 @@ import type { MapReport, PositionReport } from '../cluster/map-report.js';
 import {
   leftMsOf,
   recoveryProgress,
-  transfersUnderWay,
+  transfersInProgress,
   type FeederReport,
   type NodeRecovery,
   type Transfer,
@@ -78,7 +78,7 @@ export function recoveryState(
   goals: ReadonlyMap<string, EntryGoal>,
 ): readonly RecoveringNode[] {
   const { nodes, map } = cluster;
-  const removed = removedHolders(cluster).map((nodeId) => nodeAt(nodeId, 'removed', placesOf(map, nodeId).length));
+  const removed = removedHolders(cluster).map((nodeId) => nodeAt(nodeId, 'removed', shardCountsOf(map, nodeId).length));
   const known = nodes.map((node) =>
     map === undefined
       ? inRaftMode(node, goals.get(node.nodeId), snapshotTo(nodes, node.nodeId))
@@ -116,13 +116,13 @@ function snapshotTo(nodes: readonly RecoveryReport[], nodeId: string): Recoverin
 
 function inEccMode(node: RecoveryReport, cluster: RecoveringCluster, map: MapReport): RecoveringNode {
   const { nodeId, up, notServing } = node;
-  const places = placesOf(map, nodeId);
+  const places = shardCountsOf(map, nodeId);
   if (!up) return nodeAt(nodeId, 'down', places.length);
   const bytes = bytesOf(cluster, nodeId);
   const own = places.filter(({ incarnation }) => incarnation === node.ecc?.incarnation);
   const inSync = own.filter(({ state }) => state === 'in-sync');
   const joining = own.filter(({ state }) => state === 'joining');
-  const streams = transfersUnderWay(cluster.nodes).filter((stream) => stream.nodeId === nodeId);
+  const streams = transfersInProgress(cluster.nodes).filter((stream) => stream.nodeId === nodeId);
   const sent = joining.reduce((sum, { group }) => sum + sentOf(streams, group), inSync.length);
   const at = (stage: RecoveryStage): RecoveringNode => ({
     ...nodeAt(nodeId, stage, places.length),
@@ -149,11 +149,11 @@ function sentOf(streams: readonly Transfer[], group: number): number {
   return total === 0 ? 0 : ofGroup.reduce((sum, { doneBytes }) => sum + doneBytes, 0) / total;
 }
 
-interface Place extends PositionReport {
+interface GroupPosition extends PositionReport {
   readonly group: number;
 }
 
-function placesOf(map: MapReport | undefined, nodeId: string): readonly Place[] {
+function shardCountsOf(map: MapReport | undefined, nodeId: string): readonly GroupPosition[] {
   return (map?.groups ?? []).flatMap(({ id: group, positions }) =>
     positions.filter(({ holder }) => holder === nodeId).map((position) => ({ ...position, group })),
   );

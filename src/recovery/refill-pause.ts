@@ -9,7 +9,7 @@
 const FIRST_PAUSE_MS = 2_000;
 const LONGEST_PAUSE_MS = 64_000;
 
-export class RefillPause {
+export class ResyncBackoff {
   private attempts = 0;
   private untilMs = -Infinity;
 

@@ -56,7 +56,7 @@ function commandsIn(table: ReadonlyMap<string, Command>, category: string): Repl
 }
 
 function acl(table: ReadonlyMap<string, Command>, client: RedisClient, args: readonly Buffer[]): Reply {
-  const { visitor } = client;
+  const { authContext } = client;
   const subcommand = word(args, 0);
   const name = args[1]?.toString() ?? '';
   switch (subcommand) {
@@ -65,14 +65,14 @@ function acl(table: ReadonlyMap<string, Command>, client: RedisClient, args: rea
     case 'cat':
       return args.length === 1 ? [...CATEGORIES] : commandsIn(table, name.toLowerCase());
     case 'users':
-      visitor.may('admin');
+      authContext.may('admin');
       return usersOf(client).map((user) => user.name);
     case 'list':
-      visitor.may('admin');
+      authContext.may('admin');
       return usersOf(client).map(lineOf);
     case 'getuser': {
       // Everybody may look at himself.
-      if (name !== client.userName) visitor.may('admin');
+      if (name !== client.userName) authContext.may('admin');
       const user = usersOf(client).find((one) => one.name === name);
       return user === undefined ? null : describe(user);
     }

@@ -82,7 +82,7 @@ function filtersOf(client: RedisClient, args: readonly Buffer[]): readonly Filte
 
 /** Each is answered what it has asked for before. */
 function kill(client: RedisClient, args: readonly Buffer[]): Reply {
-  client.visitor.may('admin');
+  client.authContext.may('admin');
   const isByAddress = args.length === 1;
   const filters = isByAddress
     ? [({ address }: RedisClient) => address === arg(args, 0).toString()]
@@ -188,6 +188,6 @@ export const CLIENT_COMMAND: Command = {
   usage:
     'SETNAME name | GETNAME | SETINFO (LIB-NAME name | LIB-VER version) | ID | INFO | LIST [TYPE type | ID id [id ...]] | KILL (address | filter value [filter value ...]) | NO-EVICT (ON | OFF) | NO-TOUCH (ON | OFF) | REPLY (ON | OFF | SKIP) | TRACKING (ON | OFF) [REDIRECT id] [BCAST | OPTIN | OPTOUT] [PREFIX prefix ...] [NOLOOP] | CACHING (YES | NO) | TRACKINGINFO | GETREDIR | UNBLOCK id [TIMEOUT | ERROR]',
   summary: 'Tells of the connections to this node, names this one, and ends others',
-  goesAlone: true,
+  isBarrier: true,
   run,
 };

@@ -1,5 +1,5 @@
 /** What is known of a command of the Redis protocol without a client: enough to keep it in a transaction, and to carry it out where its keys are. */
-import type { Course, CourseContext, Plan } from './plan.js';
+import type { CommandHandler, HandlerContext, Plan } from './plan.js';
 
 export type CommandGroup =
   | 'string'
@@ -48,11 +48,11 @@ export interface CommandFacts {
   readonly usage: string;
   readonly summary: string;
   /** Nothing behind it on the connection begins before it is answered. */
-  readonly goesAlone?: true;
+  readonly isBarrier?: true;
   /** Of commands about single keys, which can be a part of a transaction. May throw a CommandError. */
   readonly plan?: ((args: readonly Buffer[]) => Plan) | undefined;
   /** Of commands about single keys that have no plan: how they go where their keys are at hand, in scripts and transactions. */
-  readonly course?: (args: readonly Buffer[], context: CourseContext) => Course;
+  readonly handler?: (args: readonly Buffer[], context: HandlerContext) => CommandHandler;
   /**
    * Marks a consumer command, whose course asks the delivery quota. Where the whole result cannot be atomic, `upToCount` returns fewer
    * elements, and `wholeCount` takes the rest in further steps.

@@ -15,7 +15,7 @@ import { CommandError, word, type Command } from './command.js';
 import { helpOf } from './command-rows.js';
 import { CLUSTER_COMMANDS } from './cluster-commands.js';
 import { CONNECTION_COMMANDS } from './connection-commands.js';
-import { COPIES_COMMANDS } from './copies-commands.js';
+import { REPLICATION_COMMANDS } from './copies-commands.js';
 import { DUMP_COMMANDS } from './dump-commands.js';
 import { HASH_COMMANDS } from './hash-commands.js';
 import { KEY_COMMANDS } from './key-commands.js';
@@ -52,7 +52,7 @@ const groups = [
   CONNECTION_COMMANDS,
   CLUSTER_COMMANDS,
   MONITORING_COMMANDS,
-  COPIES_COMMANDS,
+  REPLICATION_COMMANDS,
   PUBSUB_COMMANDS,
   serverCommands(table),
   aclCommands(table),
@@ -86,7 +86,7 @@ function withHelp(command: Command): Command {
   return {
     ...command,
     ...(run && { run: (client, args) => (asksHelp(args) ? helpOf(command) : run(client, args)) }),
-    ...(plan && { plan: (args) => (asksHelp(args) ? { requests: [], tell: () => helpOf(command) } : plan(args)) }),
+    ...(plan && { plan: (args) => (asksHelp(args) ? { requests: [], toReply: () => helpOf(command) } : plan(args)) }),
   };
 }
 

@@ -143,8 +143,8 @@ export function roleOf({ flags }: Pick<Command, 'flags'>): Role | undefined {
 }
 
 /** Whether it can be carried out by asking for one key after the other: it only reads, or all that it writes is one new collection. */
-export function goesOneByOne(command: Command | undefined): boolean {
-  if (command?.course === undefined) return false;
+export function usesScatterGather(command: Command | undefined): boolean {
+  if (command?.handler === undefined) return false;
   return !command.flags.includes('write') || command.name === 'sort' || /^[sz]\w+store$/.test(command.name);
 }
 
@@ -152,11 +152,11 @@ export function goesOneByOne(command: Command | undefined): boolean {
  * Whether it can run in turns as a long script does. All that changes such a collection waits for it then; a change of a set or a hash would make it begin
  * anew each time.
  */
-export function runsInTurns(command: Command | undefined): boolean {
-  return command?.course !== undefined && ['list', 'zset', 'stream'].includes(command.group);
+export function isTimeSliced(command: Command | undefined): boolean {
+  return command?.handler !== undefined && ['list', 'zset', 'stream'].includes(command.group);
 }
 
 /** Also where its later keys would be overtaken by what comes behind it. */
-export function mustGoAlone(command: CommandFacts, args: readonly Buffer[]): boolean {
-  return command.goesAlone === true || args.length > LIMITS.maxRequestsPerRedisConnection;
+export function mustBeBarrier(command: CommandFacts, args: readonly Buffer[]): boolean {
+  return command.isBarrier === true || args.length > LIMITS.maxRequestsPerRedisConnection;
 }

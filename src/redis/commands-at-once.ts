@@ -17,7 +17,7 @@ interface Commands extends Omit<CommandList, 'protocol'> {
  * @param ask when their turn has come
  * @param keys all that the commands name and that are watched: one at least, and together
  */
-export async function carryOutAtOnce(
+export async function executeAtomically(
   { protocol }: Pick<RedisClient, 'protocol'>,
   ask: Ask,
   keys: readonly Uint8Array[],
@@ -39,8 +39,8 @@ export async function askCommands(
   const named = keys.length <= most ? keys : [...new Map(keys.map((key) => [toLatin1(key), key])).values()];
   if (named.length > most) return { replies: 'tooLarge', limit: Infinity };
   try {
-    const { told, limit } = await askWithRetries(ask, named, script, retries);
-    return { replies: decodeReplies(told), limit };
+    const { encodedReply, limit } = await askWithRetries(ask, named, script, retries);
+    return { replies: decodeReplies(encodedReply), limit };
   } catch (error) {
     // All that they write is together in one entry of a log.
     if (error instanceof DcacheError && error.code === 'VALUE_TOO_LARGE')

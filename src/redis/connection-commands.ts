@@ -16,12 +16,12 @@ export const REDIS_VERSION = '7.2.4';
 const VERSION_FOR_CACHES = '7.4.0';
 
 /** As with Redis, "default" is let in with any password where it has none, and so it is while there are no users. */
-async function authenticate({ visitor, node }: RedisClient, user: string, password: string): Promise<void> {
+async function authenticate({ authContext, node }: RedisClient, user: string, password: string): Promise<void> {
   const { access } = node.service;
   await access.untilKnown();
   if (access.isOpen && user !== DEFAULT_USER) throw new CommandError(WRONG_PASSWORD);
   try {
-    await visitor.logIn(user, password);
+    await authContext.logIn(user, password);
   } catch (error) {
     throw asDcacheError(error).code === 'NOT_AUTHENTICATED' ? new CommandError(WRONG_PASSWORD) : error;
   }
@@ -61,7 +61,7 @@ async function hello(client: RedisClient, args: readonly Buffer[]): Promise<Repl
   }
   if (login !== undefined) await authenticate(client, ...login);
   // It tells who answers, which is for users only.
-  client.visitor.may('read');
+  client.authContext.may('read');
   client.protocol = protocol;
   client.name = name;
   const { serverMode } = client.node;
@@ -94,13 +94,13 @@ type Row = Omit<Command, 'group' | 'keys'>;
 
 const ROWS: readonly Row[] = [
   {
-    ...{ name: 'hello', arity: -1, flags: BEFORE_AUTH, since: '6.0.0', goesAlone: true },
+    ...{ name: 'hello', arity: -1, flags: BEFORE_AUTH, since: '6.0.0', isBarrier: true },
     usage: '[protover [AUTH username password] [SETNAME clientname]]',
     summary: 'Chooses the version of the protocol, 2 or 3, and tells who answers',
     run: hello,
   },
   {
-    ...{ name: 'auth', arity: -2, flags: BEFORE_AUTH, since: '1.0.0', goesAlone: true },
+    ...{ name: 'auth', arity: -2, flags: BEFORE_AUTH, since: '1.0.0', isBarrier: true },
     usage: '[username] password',
     summary: 'Says who asks. Where there are no users, `default` is let in with any password',
     run: auth,
@@ -123,7 +123,7 @@ const ROWS: readonly Row[] = [
     ...{ name: 'select', arity: 2, flags: FLAGS, since: '1.0.0', usage: 'index' },
     summary:
       'Chooses a database, 0 to 15, for what follows on the connection; in ecc mode keys of 8 to 15 are together',
-    goesAlone: true,
+    isBarrier: true,
     run: select,
   },
   {

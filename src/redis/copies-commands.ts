@@ -76,4 +76,4 @@ const ROWS: readonly Omit<Command, 'group' | 'keys'>[] = [
   },
 ];
 
-export const COPIES_COMMANDS: readonly Command[] = ROWS.map((row) => ({ ...row, keys: NO_KEYS, group: 'server' }));
+export const REPLICATION_COMMANDS: readonly Command[] = ROWS.map((row) => ({ ...row, keys: NO_KEYS, group: 'server' }));

@@ -17,7 +17,7 @@ import {
   type DumpedValue,
 } from './dump-format.js';
 import { ask, type Plan } from './plan.js';
-import { carryOut, toCommand, type CommandRow } from './planned-command.js';
+import { executePlan, toCommand, type CommandRow } from './planned-command.js';
 import { joined } from './large-replies.js';
 import type { RedisClient } from './redis-client.js';
 import { finished, Pace } from './pacing.js';
@@ -90,7 +90,7 @@ function restoreInPieces(client: RedisClient, args: readonly Buffer[]): Promise<
   return client.requests.change(arg(args, 0), async (askNow) => {
     const indexesGroups = client.node.service.hasVersion(CONSUMERS_CLUSTER_VERSION);
     const dumped = await new Pace().through(valueIn(arg(args, 2), indexesGroups));
-    if (dumped.of === undefined) return carryOut({ execute: askNow }, restoring(target, dumped));
+    if (dumped.of === undefined) return executePlan({ execute: askNow }, restoring(target, dumped));
     const { key, lifetime } = target;
     return (await putCollection(askNow, key, { ...dumped, lifetime }, unchangedFor(target))) === undefined
       ? keyExists()
@@ -144,7 +144,7 @@ function restoring(target: Target, dumped: DumpedValue): Plan {
     { type: 'change-hash', key, change: { type: 'set', fields, of } },
     ...(lifetime.type === 'forever' ? [] : [{ type: 'expire', key, lifetime } as const]),
   ];
-  return { requests, tell: () => OK, atOnce: { unchanged: unchangedFor(target), otherwise: keyExists } };
+  return { requests, toReply: () => OK, atOnce: { unchanged: unchangedFor(target), otherwise: keyExists } };
 }
 
 function keyExists(): never {

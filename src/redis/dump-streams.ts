@@ -119,7 +119,7 @@ function timeOf(ms: number): Uint8Array {
   return bytes;
 }
 
-/** Its fields as the store has them. @param indexesGroups as in `CourseContext`. @throws DumpError */
+/** Its fields as the store has them. @param indexesGroups as in `HandlerContext`. @throws DumpError */
 export function readStream(body: DumpReader, type: number, indexesGroups: boolean): Paced<readonly Field[]> {
   return fieldsMadeBy(function* () {
     const stream = yield* Stream.open(EMPTY_BYTES, { indexesGroups });

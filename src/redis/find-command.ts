@@ -1,6 +1,6 @@
 /** Which command a request is, and whether its client may have it carried out here and now. */
 import { LIMITS } from '../base/limits.js';
-import { whyAbsent } from './absent-commands.js';
+import { unsupportedReason } from './absent-commands.js';
 import { type Command, CommandError, roleOf } from './command.js';
 import { failureText } from './outcomes.js';
 import { redirection } from './redirection.js';
@@ -34,9 +34,9 @@ export function findCommand(
   const { owners } = client.node;
   const role = roleOf(command);
   if (role !== undefined) {
-    if (client.visitor.mustComeAgain) return undefined;
+    if (client.authContext.mustComeAgain) return undefined;
     try {
-      client.visitor.may(role);
+      client.authContext.may(role);
     } catch (error) {
       client.stats.onRejected(name);
       return new CommandError(failureText(error));
@@ -70,8 +70,8 @@ const BY_CLUSTER = new Set('eval evalsha eval_ro evalsha_ro select exec flushall
  * Whether what the command does depends on the version of the cluster or on its users, which a node that has just started does not know yet. It
  * would run a script as for the first release, up to the first key that it builds, and leave half a job behind.
  */
-export function comesTooEarly({ visitor }: RedisClient, { name }: Command): boolean {
-  return visitor.mustWait && BY_CLUSTER.has(name);
+export function comesTooEarly({ authContext }: RedisClient, { name }: Command): boolean {
+  return authContext.mustWait && BY_CLUSTER.has(name);
 }
 
 /** A client whose SELECT is refused goes on in another database: so where the node stays behind, the connection ends instead. */
@@ -91,6 +91,6 @@ function unknownCommand({ node }: RedisClient, [name, ...args]: readonly Buffer[
   const shown = (bytes: Buffer | undefined): string => `'${(bytes ?? '').toString().slice(0, 128)}'`;
   const beginning = args.slice(0, 20).map((bytes) => `${shown(bytes)} `);
   const problem = `ERR unknown command ${shown(name)}, with args beginning with: ${beginning.join('').slice(0, 256)}`;
-  const reason = node.serverMode === 'sentinel' ? NOT_A_DATA_PORT : whyAbsent(String(name));
+  const reason = node.serverMode === 'sentinel' ? NOT_A_DATA_PORT : unsupportedReason(String(name));
   return reason === undefined ? problem : `${problem}; ${reason}`;
 }

@@ -6,12 +6,12 @@ import { valuesIn } from '../store/hashes/hash-answers.js';
 import { parseDecimal } from '../store/number-values.js';
 import type { HashChange } from '../store/requests.js';
 import { arg, CommandError, int64, randomCount, wrongType, type Command, type CommandFlag } from './command.js';
-import { courseCommand, runCourse } from './collections/collection-command.js';
+import { handlerCommand, runHandler } from './collections/collection-command.js';
 import { pickedAmong, randomFields } from './collections/random-fields.js';
 import { scanFields } from './collections/scan-fields.js';
 import { finished } from './pacing.js';
-import { ask, type Course, type Plan } from './plan.js';
-import { carryOut, toCommand, type CommandRow } from './planned-command.js';
+import { ask, type CommandHandler, type Plan } from './plan.js';
+import { executePlan, toCommand, type CommandRow } from './planned-command.js';
 import type { KvAnswer } from '../service/ask.js';
 import { type FieldPart, repliedFields } from './large-replies.js';
 import { OK, type Reply } from './replies.js';
@@ -29,37 +29,37 @@ function fieldsIn(command: string, args: readonly Buffer[]): Field[] {
 
 type Changed = (answer: { readonly count: number; readonly value: Uint8Array | null }) => Reply;
 
-const change = (args: readonly Buffer[], what: HashChange, tell: Changed, refused?: Plan['refused']): Plan =>
-  ask({ type: 'change-hash', key: arg(args, 0), change: what }, tell, refused);
+const change = (args: readonly Buffer[], what: HashChange, toReply: Changed, refused?: Plan['refused']): Plan =>
+  ask({ type: 'change-hash', key: arg(args, 0), change: what }, toReply, refused);
 
 const countOf: Changed = ({ count }) => count;
 
 /** The values of some fields, null for those that are missing. */
-function getFields(args: readonly Buffer[], tell: (values: readonly (Uint8Array | null)[]) => Reply): Plan {
+function getFields(args: readonly Buffer[], toReply: (values: readonly (Uint8Array | null)[]) => Reply): Plan {
   const names = args.slice(1);
   const hash = { type: 'fields', names } as const;
-  return ask({ type: 'get', key: arg(args, 0), hash }, ({ value }) => tell(valuesIn(value, names.length)));
+  return ask({ type: 'get', key: arg(args, 0), hash }, ({ value }) => toReply(valuesIn(value, names.length)));
 }
 
-const getField = (args: readonly Buffer[], tell: (value: Uint8Array | null) => Reply): Plan =>
-  getFields(args, ([value = null]) => tell(value));
+const getField = (args: readonly Buffer[], toReply: (value: Uint8Array | null) => Reply): Plan =>
+  getFields(args, ([value = null]) => toReply(value));
 
-const getAll = (args: readonly Buffer[], tell: (fields: readonly Field[]) => Reply): Plan =>
+const getAll = (args: readonly Buffer[], toReply: (fields: readonly Field[]) => Reply): Plan =>
   ask({ type: 'get', key: arg(args, 0), hash: { type: 'all' } }, ({ value }) =>
-    tell(decodeFields(value ?? EMPTY_BYTES)),
+    toReply(decodeFields(value ?? EMPTY_BYTES)),
   );
 
-/** `part` of all fields, which `tell` gives as well. */
-const listAll = (args: readonly Buffer[], part: FieldPart, tell: (fields: readonly Field[]) => Reply): Plan =>
+/** `part` of all fields, which `toReply` gives as well. */
+const listAll = (args: readonly Buffer[], part: FieldPart, toReply: (fields: readonly Field[]) => Reply): Plan =>
   ask({ type: 'get', key: arg(args, 0), hash: { type: 'all' }, pin: true }, (answer: KvAnswer) => {
     const value = answer.type === 'pinned' || answer.type === 'get' ? answer.value : null;
-    return repliedFields(value ?? EMPTY_BYTES, part, (fields) => tell(decodeFields(fields)));
+    return repliedFields(value ?? EMPTY_BYTES, part, (fields) => toReply(decodeFields(fields)));
   });
 
 function increment(args: readonly Buffer[]): Plan {
   const what = { type: 'increment', name: arg(args, 1), delta: int64(arg(args, 2)) } as const;
-  const tell: Changed = ({ value }) => BigInt(toLatin1(value ?? EMPTY_BYTES));
-  return change(args, what, tell, refusedFor('an integer', 'increment or decrement would overflow'));
+  const toReply: Changed = ({ value }) => BigInt(toLatin1(value ?? EMPTY_BYTES));
+  return change(args, what, toReply, refusedFor('an integer', 'increment or decrement would overflow'));
 }
 
 function addDecimal(args: readonly Buffer[]): Plan {
@@ -79,22 +79,22 @@ function refusedFor(kind: string, tooLarge: string): Plan['refused'] {
 }
 
 /** How many fields are asked for, and how they are told. */
-function randomQuery(args: readonly Buffer[]): readonly [count: number, tell: (picked: readonly Field[]) => Reply] {
+function randomQuery(args: readonly Buffer[]): readonly [count: number, toReply: (picked: readonly Field[]) => Reply] {
   if (args.length === 1) return [1, ([field]) => field?.name ?? null];
   const { count, withValues } = randomCount(args, 'withvalues');
   if (!withValues) return [count, (picked) => picked.map(({ name }) => name)];
   return [count, (picked) => ({ type: 'pairs', entries: picked.map(({ name, value }) => [name, value] as const) })];
 }
 
-function* random(args: readonly Buffer[]): Course {
-  const [count, tell] = randomQuery(args);
-  return tell(yield* randomFields(arg(args, 0), 'hash', count));
+function* random(args: readonly Buffer[]): CommandHandler {
+  const [count, toReply] = randomQuery(args);
+  return toReply(yield* randomFields(arg(args, 0), 'hash', count));
 }
 
 /** As nodes of release 0.2.0 can be asked. */
 function randomOfAll(args: readonly Buffer[]): Plan {
-  const [count, tell] = randomQuery(args);
-  return getAll(args, (fields) => tell(finished(pickedAmong([...fields], count))));
+  const [count, toReply] = randomQuery(args);
+  return getAll(args, (fields) => toReply(finished(pickedAmong([...fields], count))));
 }
 
 const length = (args: readonly Buffer[]): Plan =>
@@ -186,14 +186,14 @@ const ROWS: readonly CommandRow[] = [
   },
 ];
 
-const RANDOM_FIELD: Command = courseCommand('hash', {
+const RANDOM_FIELD: Command = handlerCommand('hash', {
   ...{ name: 'hrandfield', arity: -2, flags: ['readonly'], since: '6.2.0', usage: 'key [count [WITHVALUES]]' },
   summary: 'Fields at random. A negative count may give one several times',
-  course: random,
+  handler: random,
   run: (client, args) =>
     client.node.service.hasDatabases
-      ? runCourse(client, RANDOM_FIELD, args)
-      : carryOut(client.requests, randomOfAll(args)),
+      ? runHandler(client, RANDOM_FIELD, args)
+      : executePlan(client.requests, randomOfAll(args)),
 });
 
 export const HASH_COMMANDS: readonly Command[] = [...ROWS.map((row) => toCommand('hash', row)), RANDOM_FIELD];

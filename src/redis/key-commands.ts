@@ -81,11 +81,11 @@ function expiry(command: string, unitMs: bigint, isAbsolute: boolean) {
 }
 
 /** -2: no such key, -1: it lives for ever. */
-function lifetime(tell: (times: { ttlMs: number; expiresAtMs: number }) => number) {
+function lifetime(toReply: (times: { ttlMs: number; expiresAtMs: number }) => number) {
   return (args: readonly Buffer[]): Plan =>
     ask({ type: 'inspect', key: arg(args, 0) }, ({ found, ttlMs, expiresAtMs }) => {
       if (!found) return -2;
-      return ttlMs === null || expiresAtMs === null ? -1 : tell({ ttlMs, expiresAtMs });
+      return ttlMs === null || expiresAtMs === null ? -1 : toReply({ ttlMs, expiresAtMs });
     });
 }
 

@@ -45,17 +45,17 @@ export class StringList {
   }
 }
 
-/** @param fields of a hash, as fields.ts has them @param tell the same reply at once */
+/** @param fields of a hash, as fields.ts has them @param toReply the same reply at once */
 export function repliedFields(
   fields: Uint8Array | PinnedValue,
   part: FieldPart,
-  tell: (fields: Uint8Array) => Reply,
+  toReply: (fields: Uint8Array) => Reply,
 ): Reply {
   const isInOne = fields instanceof Uint8Array;
-  if (isInOne && fields.length < LARGE_BYTES) return tell(fields);
+  if (isInOne && fields.length < LARGE_BYTES) return toReply(fields);
   return {
     type: 'large',
-    whole: () => tell(isInOne ? fields : finished(joined(fields))),
+    whole: () => toReply(isInOne ? fields : finished(joined(fields))),
     inPieces: function* () {
       return yield* partOf(isInOne ? fields : yield* joined(fields), part);
     },

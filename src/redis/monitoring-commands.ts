@@ -12,14 +12,14 @@ const USUAL_COUNT = 10;
 const ELSEWHERE: readonly string[] = ['doctor', 'stats', 'purge', 'malloc-stats'];
 const MEMORY_TOOLS = '`dcache cluster status` and INFO memory tell what nodes hold';
 
-function slowlog({ node, visitor }: RedisClient, args: readonly Buffer[]): Reply {
+function slowlog({ node, authContext }: RedisClient, args: readonly Buffer[]): Reply {
   const { slowRequests } = node.service.activity;
   const subcommand = word(args, 0);
   if (subcommand === 'get' && args.length <= 2) {
     const count = args.length === 1 ? USUAL_COUNT : integer(arg(args, 1));
     if (count < -1) throw new CommandError('ERR count should be greater than or equal to -1');
     const all = slowRequests.all.slice(0, count === -1 ? undefined : count);
-    const known = new Set(visitor.visible(all));
+    const known = new Set(authContext.visible(all));
     return all.map((request): Reply => {
       const { id, atMs, ms, type, key, from } = request;
       const words = key.length > 0 && known.has(request) ? [type, shownName(key)] : [type];
@@ -34,7 +34,7 @@ function slowlog({ node, visitor }: RedisClient, args: readonly Buffer[]): Reply
       `ERR unknown subcommand or wrong number of arguments for '${arg(args, 0).toString()}'. Try SLOWLOG HELP.`,
     );
   }
-  visitor.may('admin');
+  authContext.may('admin');
   slowRequests.clear();
   return OK;
 }

@@ -3,10 +3,10 @@ import type { Collection } from '../store/collection.js';
 import { FieldCursor } from '../store/hashes/fields.js';
 import { readAll } from './collections/set-commands.js';
 import { SortedSet } from './collections/sorted-set.js';
-import { oneByOne } from './collections/one-by-one.js';
+import { scatterGather } from './collections/one-by-one.js';
 import { arg, type Command, CommandError, MAX_INT64, word } from './command.js';
 import { helpOf } from './command-rows.js';
-import { asked, type Course } from './plan.js';
+import { asked, type CommandHandler } from './plan.js';
 import { toCommand } from './planned-command.js';
 import type { RedisClient } from './redis-client.js';
 import type { Reply } from './replies.js';
@@ -23,7 +23,7 @@ const LISTED_FIELD_BYTES = 2 * MOST_LISTED_BYTES + 2;
 const NO_FREQUENCY =
   'ERR An LFU maxmemory policy is not selected, access frequency not tracked. Please note that when switching between policies at runtime LRU and LFU data will take some time to adjust.';
 
-function* look(args: readonly Buffer[]): Course {
+function* look(args: readonly Buffer[]): CommandHandler {
   const subcommand = word(args, 0);
   if (subcommand === 'help' && args.length === 1) return helpOf(OBJECT_COMMAND);
   if (!['encoding', 'freq', 'idletime', 'refcount'].includes(subcommand)) {
@@ -46,7 +46,7 @@ function* look(args: readonly Buffer[]): Course {
   }
 }
 
-function* encodingOf(key: Uint8Array, valueBytes: number): Course {
+function* encodingOf(key: Uint8Array, valueBytes: number): CommandHandler {
   if (valueBytes > MOST_EMBEDDED_BYTES) return 'raw';
   const { value } = yield* asked({ type: 'get', key });
   return value === null ? null : isInteger(Buffer.from(value).toString('latin1')) ? 'int' : 'embstr';
@@ -58,7 +58,12 @@ function isInteger(text: string): boolean {
   return value <= MAX_INT64 && value >= -MAX_INT64 - 1n;
 }
 
-function* collectionEncodingOf(key: Uint8Array, of: Collection, valueBytes: number, fieldCount: number): Course {
+function* collectionEncodingOf(
+  key: Uint8Array,
+  of: Collection,
+  valueBytes: number,
+  fieldCount: number,
+): CommandHandler {
   switch (of) {
     case 'hash':
       return yield* hashEncodingOf(key, valueBytes, fieldCount);
@@ -78,7 +83,7 @@ function* collectionEncodingOf(key: Uint8Array, of: Collection, valueBytes: numb
   }
 }
 
-function* hashEncodingOf(key: Uint8Array, valueBytes: number, fieldCount: number): Course {
+function* hashEncodingOf(key: Uint8Array, valueBytes: number, fieldCount: number): CommandHandler {
   if (fieldCount > MOST_LISTED_FIELDS || valueBytes > fieldCount * LISTED_FIELD_BYTES) return 'hashtable';
   const { value } = yield* asked({ type: 'get', key, hash: { type: 'all' } });
   if (value === null) return null;
@@ -90,7 +95,7 @@ function* hashEncodingOf(key: Uint8Array, valueBytes: number, fieldCount: number
 }
 
 function run({ requests, protocol }: RedisClient, args: readonly Buffer[]): Promise<Reply> {
-  return requests.change(args[1] ?? arg(args, 0), (ask) => oneByOne(ask, look(args), protocol));
+  return requests.change(args[1] ?? arg(args, 0), (ask) => scatterGather(ask, look(args), protocol));
 }
 
 export const OBJECT_COMMAND: Command = toCommand('generic', {
@@ -98,5 +103,5 @@ export const OBJECT_COMMAND: Command = toCommand('generic', {
   usage: 'ENCODING key | FREQ key | IDLETIME key | REFCOUNT key',
   summary: 'How Redis would keep the value. When and how often a key was used is not told: IDLETIME is 0, FREQ refused',
   run,
-  course: look,
+  handler: look,
 });

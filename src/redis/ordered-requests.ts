@@ -6,7 +6,7 @@ import { PendingRequest } from '../actors/data/pending-request.js';
 import type { RpcServer } from '../actors/rpc-server.js';
 import { asDcacheError, type DcacheError } from '../base/errors.js';
 import { isStorableKey, isWrite, type KeyRequest, type KvRequest } from '../store/requests.js';
-import type { Visitor } from '../service/access.js';
+import type { AuthContext } from '../service/access.js';
 import type { Ask, KvAnswer } from '../service/ask.js';
 import { answerForUnstorable } from './unstorable-keys.js';
 
@@ -75,32 +75,32 @@ const MAX_ORDERED_KEYS = 256;
 
 export class OrderedRequests {
   private readonly service: RpcServer;
-  private readonly visitor: Visitor;
+  private readonly authContext: AuthContext;
   private readonly order = new KeyOrder();
   /** By the hash of a key, or ALL_KEYS: work that has not begun, and behind which nothing waits. */
   private readonly gatherings = new Map<number, unknown>();
 
-  constructor(service: RpcServer, visitor: Visitor) {
+  constructor(service: RpcServer, authContext: AuthContext) {
     this.service = service;
-    this.visitor = visitor;
+    this.authContext = authContext;
   }
 
   /** Orders a request that names one key. @param caller asks for this alone */
   ask(request: KeyRequest, caller: InOrder): void {
     if (!isStorableKey(request.key)) return caller.answerUnstorable(request);
-    const { service, visitor, order } = this;
+    const { service, authContext, order } = this;
     const hash = keyHash(request.key);
     if (this.gatherings.size > 0) this.endGathering(hash);
-    if (request.type === 'get' && order.mayReadAtOnce(hash)) {
-      const known = service.readAtOnce(visitor, request, false);
+    if (request.type === 'get' && order.mayUseFastGet(hash)) {
+      const known = service.tryFastGet(authContext, request, false);
       if (known !== undefined) return caller.onAnswer(known);
     }
     const touch = isWrite(request) ? 'writes' : 'reads';
     caller.order = order;
     caller.hash = hash;
     caller.touch = touch;
-    if (order.enterAtOnce(hash, touch)) service.askPatiently(visitor, request, caller);
-    else order.enter(hash, touch, () => service.askPatiently(visitor, request, caller));
+    if (order.enterImmediately(hash, touch)) service.submitWithRetry(authContext, request, caller);
+    else order.enter(hash, touch, () => service.submitWithRetry(authContext, request, caller));
   }
 
   /** Orders a request by every key that it names, including the watched keys of a transaction. Rejects with a DcacheError. */
@@ -125,7 +125,7 @@ export class OrderedRequests {
     for (const hash of hashes) this.endGathering(hash);
     return new Promise((resolve, reject) => {
       this.order.enterAll(hashes, () => {
-        work(this.askAtOnce)
+        work(this.askImmediately)
           .finally(() => this.order.allOver(hashes))
           .then(resolve, reject);
       });
@@ -136,8 +136,8 @@ export class OrderedRequests {
   alone<Result>(work: (ask: Ask) => Promise<Result>): Promise<Result> {
     if (this.gatherings.size > 0) this.gatherings.clear();
     return new Promise((resolve, reject) => {
-      this.order.enterAlone(() => {
-        work(this.askAtOnce)
+      this.order.enterAsBarrier(() => {
+        work(this.askImmediately)
           .finally(() => this.order.aloneOver())
           .then(resolve, reject);
       });
@@ -172,9 +172,9 @@ export class OrderedRequests {
     this.gatherings.delete(ALL_KEYS);
   }
 
-  private readonly askAtOnce: Ask = (request) => {
+  private readonly askImmediately: Ask = (request) => {
     if (!('key' in request) || request.type === 'transaction' || isStorableKey(request.key)) {
-      return this.service.executePatiently(this.visitor, request);
+      return this.service.executeWithRetry(this.authContext, request);
     }
     return new Promise((resolve) => resolve(answerForUnstorable(request)));
   };
@@ -207,8 +207,8 @@ export class KeyOrder {
   /** Begun and not over, of each. */
   private readonly open: number[] = [];
   private readonly waiting = new Map<number, Waiting[]>();
-  private underWay = 0;
-  private goesAlone = false;
+  private inProgress = 0;
+  private isBarrier = false;
   /** What concerns all keys, and everything behind it. */
   private readonly gate: { readonly isAlone: boolean; readonly begin: () => void }[] = [];
   /** The hash of which what has waited is being begun, further down the stack: what begins may be placed at once. */
@@ -220,21 +220,21 @@ export class KeyOrder {
   }
 
   /** Whether a read that is over before anything else begins is in order now. */
-  mayReadAtOnce(hash: number): boolean {
+  mayUseFastGet(hash: number): boolean {
     return this.mayEnter(hash, 'reads');
   }
 
   /** As `enter`, if it may begin now; false if it has to wait. */
-  enterAtOnce(hash: number, touch: Touch): boolean {
+  enterImmediately(hash: number, touch: Touch): boolean {
     if (!this.mayEnter(hash, touch)) return false;
-    this.underWay++;
+    this.inProgress++;
     this.add(hash, touch);
     return true;
   }
 
   /** Calls `begin`, perhaps at once; to be followed by `placed` or `over` of the same key, and by `over` in any case. */
   enter(hash: number, touch: Touch, begin: () => void): void {
-    if (this.goesAlone || this.gate.length > 0) {
+    if (this.isBarrier || this.gate.length > 0) {
       this.gate.push({ isAlone: false, begin: () => this.join(hash, touch, begin) });
     } else this.join(hash, touch, begin);
   }
@@ -264,7 +264,7 @@ export class KeyOrder {
 
   /** @param wasPlaced `placed` has been called for it */
   over(hash: number, touch: Touch, wasPlaced: boolean): void {
-    this.underWay--;
+    this.inProgress--;
     const at = this.hashes.indexOf(hash);
     if (touch === 'reads') this.touches[at] = (this.touches[at] ?? 0) - 1;
     else if (!wasPlaced) this.touches[at] = 0;
@@ -276,18 +276,18 @@ export class KeyOrder {
   }
 
   /** Calls `begin` when nothing is under way; nothing else begins until `aloneOver`. */
-  enterAlone(begin: () => void): void {
+  enterAsBarrier(begin: () => void): void {
     this.gate.push({ isAlone: true, begin });
     this.openGate();
   }
 
   aloneOver(): void {
-    this.goesAlone = false;
+    this.isBarrier = false;
     this.openGate();
   }
 
   private join(hash: number, touch: Touch, begin: () => void): void {
-    this.underWay++;
+    this.inProgress++;
     const waiting = this.waiting.get(hash);
     if (waiting !== undefined) waiting.push({ touch, begin });
     else if (!this.mayBegin(hash, touch)) this.waiting.set(hash, [{ touch, begin }]);
@@ -313,7 +313,7 @@ export class KeyOrder {
   }
 
   private mayEnter(hash: number, touch: Touch): boolean {
-    return !this.goesAlone && this.gate.length === 0 && !this.waiting.has(hash) && this.mayBegin(hash, touch);
+    return !this.isBarrier && this.gate.length === 0 && !this.waiting.has(hash) && this.mayBegin(hash, touch);
   }
 
   private mayBegin(hash: number, touch: Touch): boolean {
@@ -343,11 +343,11 @@ export class KeyOrder {
   }
 
   private openGate(): void {
-    while (!this.goesAlone) {
+    while (!this.isBarrier) {
       const next = this.gate[0];
-      if (next === undefined || (next.isAlone && this.underWay > 0)) return;
+      if (next === undefined || (next.isAlone && this.inProgress > 0)) return;
       this.gate.shift();
-      this.goesAlone = next.isAlone;
+      this.isBarrier = next.isAlone;
       next.begin();
     }
   }

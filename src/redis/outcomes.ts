@@ -29,8 +29,8 @@ export function failureText(error: unknown, isWrite = false): string {
 }
 
 /** Whether the reply, or one of those to a transaction, says that the cluster is in trouble, and nothing of the command itself. */
-export function tellsOfTrouble(reply: Reply): boolean {
+export function isClusterFailure(reply: Reply): boolean {
   if (typeof reply !== 'object' || reply === null || reply instanceof Uint8Array) return false;
-  if (!('type' in reply)) return reply.some(tellsOfTrouble);
+  if (!('type' in reply)) return reply.some(isClusterFailure);
   return reply.type === 'error' && /^(?:TRYAGAIN|CLUSTERDOWN|ERR outcome unknown)/.test(reply.text);
 }

@@ -2,7 +2,7 @@
  * Work on very many items that says now and then where others may have their turn. Who has to do it in one step goes on at once; what is about few items
  * never pauses.
  */
-import { setImmediate as nextTurn } from 'node:timers/promises';
+import { setImmediate as nextIteration } from 'node:timers/promises';
 
 /** It yields where it may be interrupted. */
 export type Paced<Result> = Generator<undefined, Result, unknown>;
@@ -70,7 +70,7 @@ export class Pace {
   /** Lets others have their turn if it has gone on for some milliseconds. */
   async pause(): Promise<void> {
     if (performance.now() - this.sinceMs < TURN_MS) return;
-    await nextTurn();
+    await nextIteration();
     this.sinceMs = performance.now();
   }
 

@@ -7,7 +7,7 @@ import type { KeyAnswer, Plan } from './plan.js';
 import type { Protocol, Reply } from './replies.js';
 
 interface PlaceOwner {
-  onReply(place: Place, reply: Reply): void;
+  onReply(place: ReplySlot, reply: Reply): void;
   /** What a failure is told as. */
   failure(command: Command | undefined, error: unknown): Reply;
 }
@@ -21,7 +21,7 @@ export interface Batch {
 }
 
 /** A command that was begun, and the place of its reply. */
-export class Place extends InOrder {
+export class ReplySlot extends InOrder {
   readonly command: Command | undefined;
   protocol: Protocol;
   readonly startedAtMs = performance.now();
@@ -33,11 +33,11 @@ export class Place extends InOrder {
   /** Is called when the reply has been written. */
   onSent: ((reply: Reply) => void) | undefined;
   /** Nothing may overtake it. */
-  goesAlone = false;
+  isBarrier = false;
   readonly batch: Batch;
   private readonly connection: PlaceOwner;
 
-  constructor(connection: Place['connection'], command: Command | undefined, protocol: Protocol, batch: Batch) {
+  constructor(connection: ReplySlot['connection'], command: Command | undefined, protocol: Protocol, batch: Batch) {
     super();
     this.connection = connection;
     this.command = command;
@@ -49,7 +49,7 @@ export class Place extends InOrder {
     let reply: Reply;
     try {
       // A request about a single key is answered in kind.
-      reply = this.plan?.tell([answer as KeyAnswer]) ?? null;
+      reply = this.plan?.toReply([answer as KeyAnswer]) ?? null;
     } catch (error) {
       reply = this.connection.failure(this.command, error);
     }

@@ -17,7 +17,7 @@ export const NOTHING: KeyAnswer = { type: 'get', value: null, version: 0 };
 export interface Plan {
   readonly requests: readonly KeyRequest[];
   /** @param answers in the order of the requests. May throw a CommandError. */
-  readonly tell: (answers: readonly KeyAnswer[]) => Reply;
+  readonly toReply: (answers: readonly KeyAnswer[]) => Reply;
   /** Redis' words for a refusal; undefined: none of its own. */
   readonly refused?: ((error: DcacheError) => Error | undefined) | undefined;
   /** Gets, for which a key that holds a hash is a missing one. */
@@ -27,42 +27,42 @@ export interface Plan {
 }
 
 /** What a transaction has answered to the requests of a plan. Throws for one that was refused. */
-export function tellReplies({ tell, refused, passesHashes }: Plan, replies: readonly KeyReply[]): Reply {
+export function toReplies({ toReply, refused, passesHashes }: Plan, replies: readonly KeyReply[]): Reply {
   const answers = replies.map((reply) => {
     if (reply.type !== 'rejected') return reply;
     if (passesHashes === true && reply.code === 'WRONG_TYPE') return NOTHING;
     const error = new DcacheError(reply.code, reply.message);
     throw refused?.(error) ?? error;
   });
-  return tell(answers);
+  return toReply(answers);
 }
 
 /** Of one request. */
 export function ask<Type extends KeyRequest['type']>(
   request: Extract<KeyRequest, { readonly type: Type }>,
-  tell: (answer: AnswerTo<Type>) => Reply,
+  toReply: (answer: AnswerTo<Type>) => Reply,
   refused?: Plan['refused'],
 ): Plan {
   // A request is answered in kind.
-  return { requests: [request], tell: ([answer]) => tell(answer as AnswerTo<Type>), refused };
+  return { requests: [request], toReply: ([answer]) => toReply(answer as AnswerTo<Type>), refused };
 }
 
 /** The same for each of several keys. */
 export function askEach<Type extends KeyRequest['type']>(
   requests: readonly Extract<KeyRequest, { readonly type: Type }>[],
-  tell: (answers: readonly AnswerTo<Type>[]) => Reply,
+  toReply: (answers: readonly AnswerTo<Type>[]) => Reply,
 ): Plan {
-  return { requests, tell: (answers) => tell(answers as AnswerTo<Type>[]) };
+  return { requests, toReply: (answers) => toReply(answers as AnswerTo<Type>[]) };
 }
 
 /**
  * What a command asks of single keys that is decided by what it has been answered before. Its reply is what it returns. May throw a CommandError.
  * Undefined is no request, but a pause (pacing.ts).
  */
-export type Course = Generator<KeyRequest | undefined, Reply, KeyAnswer>;
+export type CommandHandler = Generator<KeyRequest | undefined, Reply, KeyAnswer>;
 
 /** What a course needs to know of the program that it is a part of. */
-export interface CourseContext {
+export interface HandlerContext {
   readonly quota: Pick<DeliveryQuota, 'grant'>;
   /** Whether the cluster version allows the stored form of streams that has indexed groups and a content stamp. */
   readonly indexesGroups: boolean;
@@ -77,13 +77,17 @@ export function* asked<Type extends KeyRequest['type']>(
 }
 
 /** Goes a course to its end, where its keys are at hand. */
-export function goThrough(course: Course, carryOut: (request: KeyRequest) => KeyReply, onPause?: () => void): Reply {
-  let next = course.next();
+export function driveHandler(
+  handler: CommandHandler,
+  execute: (request: KeyRequest) => KeyReply,
+  onPause?: () => void,
+): Reply {
+  let next = handler.next();
   while (next.done !== true) {
     if (next.value === undefined) onPause?.();
-    const reply = next.value === undefined ? NOTHING : carryOut(next.value);
+    const reply = next.value === undefined ? NOTHING : execute(next.value);
     if (reply.type === 'rejected') throw new DcacheError(reply.code, reply.message);
-    next = course.next(reply);
+    next = handler.next(reply);
   }
   return next.value;
 }
@@ -93,17 +97,17 @@ const BYTES_A_PIECE = 128 * 1024;
 const REQUEST_BYTES = 1024;
 
 /** The same in several turns. */
-export function* goThroughPaced(course: Course, carryOut: (request: KeyRequest) => KeyReply): Paced<Reply> {
-  let next = course.next();
+export function* driveHandlerPaced(handler: CommandHandler, execute: (request: KeyRequest) => KeyReply): Paced<Reply> {
+  let next = handler.next();
   for (let bytes = 0; next.done !== true;) {
     if (next.value === undefined || bytes >= BYTES_A_PIECE) {
       bytes = 0;
       yield;
     }
-    const reply = next.value === undefined ? NOTHING : carryOut(next.value);
+    const reply = next.value === undefined ? NOTHING : execute(next.value);
     bytes += REQUEST_BYTES + (reply.type === 'get' ? (reply.value?.length ?? 0) : 0);
     if (reply.type === 'rejected') throw new DcacheError(reply.code, reply.message);
-    next = course.next(reply);
+    next = handler.next(reply);
   }
   return next.value;
 }

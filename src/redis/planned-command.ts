@@ -6,24 +6,24 @@ import { isWrite, type KeyRequest } from '../store/requests.js';
 import { ONE_KEY, type Command, type CommandGroup } from './command.js';
 import { forEachKey, partlyWritten, writeEachKey } from './many-keys.js';
 import { ITEMS_A_PIECE, Pace } from './pacing.js';
-import { tellReplies, type KeyAnswer, type Plan } from './plan.js';
+import { toReplies, type KeyAnswer, type Plan } from './plan.js';
 import type { Reply } from './replies.js';
 
 type Store = Pick<OrderedRequests, 'execute'>;
 
 /** Each request by itself, unless the plan says otherwise: others may see some of them done and not the rest. */
-export async function carryOut(store: Store, plan: Plan): Promise<Reply> {
-  const { requests, tell, refused, atOnce } = plan;
+export async function executePlan(store: Store, plan: Plan): Promise<Reply> {
+  const { requests, toReply, refused, atOnce } = plan;
   const execute = async (request: KeyRequest): Promise<KeyAnswer> => (await store.execute(request)) as KeyAnswer;
   const [first] = requests;
   if (first !== undefined && atOnce !== undefined) {
     const { unchanged, otherwise } = atOnce;
     const answer = await store.execute({ type: 'transaction', key: first.key, unchanged, requests });
-    return answer.type === 'transaction' && answer.replies !== null ? tellReplies(plan, answer.replies) : otherwise();
+    return answer.type === 'transaction' && answer.replies !== null ? toReplies(plan, answer.replies) : otherwise();
   }
   try {
-    if (first !== undefined && requests.length === 1) return tell([await execute(first)]);
-    return tell(await (first !== undefined && isWrite(first) ? writeEachKey : forEachKey)(requests, execute));
+    if (first !== undefined && requests.length === 1) return toReply([await execute(first)]);
+    return toReply(await (first !== undefined && isWrite(first) ? writeEachKey : forEachKey)(requests, execute));
   } catch (error) {
     throw refused?.(asDcacheError(error)) ?? error;
   }
@@ -36,9 +36,9 @@ export function runByPlan(store: Store, command: Command, args: readonly Buffer[
     keys: [, lastKey, wordsAKey],
   } = command;
   if (plan === undefined) return null;
-  if (lastKey !== -1 || args.length <= ITEMS_A_PIECE) return carryOut(store, plan(args));
+  if (lastKey !== -1 || args.length <= ITEMS_A_PIECE) return executePlan(store, plan(args));
   // It says what is wrong with a key that lacks its value.
-  if (args.length % wordsAKey !== 0) return carryOut(store, plan(args.slice(-1)));
+  if (args.length % wordsAKey !== 0) return executePlan(store, plan(args.slice(-1)));
   return inPieces(store, plan, args, wordsAKey);
 }
 
@@ -55,7 +55,7 @@ async function inPieces(
     await pace.pause();
     const piece = plan(args.slice(from, from + words));
     try {
-      const reply = await carryOut(store, piece);
+      const reply = await executePlan(store, piece);
       total = typeof reply === 'number' && typeof total === 'number' ? total + reply : reply;
     } catch (error) {
       if (from === 0 || !piece.requests.some(isWrite)) throw error;

@@ -30,7 +30,7 @@ export function possibleRetries(service: RpcServer): Retries {
 }
 
 export interface ProgramResult {
-  readonly told: Uint8Array;
+  readonly encodedReply: Uint8Array;
   /** The delivery limit that cut a command short, or Infinity if none did. */
   readonly limit: number;
 }
@@ -41,7 +41,7 @@ export async function askProgram(ask: Ask, keys: readonly Uint8Array[], script: 
   assert(key !== undefined, 'a program goes where its keys are');
   const requests = keys.map((each): KeyRequest => ({ type: 'get', key: each, hash: { type: 'any' } }));
   const answer = await ask({ type: 'transaction', key, unchanged: [], requests, script });
-  if (answer.type === 'transaction' && answer.told !== undefined) return answer.told;
+  if (answer.type === 'transaction' && answer.encodedReply !== undefined) return answer.encodedReply;
   throw new DcacheError('INTERNAL', 'a script was answered without what it has told');
 }
 
@@ -59,7 +59,7 @@ export async function askWithRetries(
     const outcome = await tryProgram(ask, keys, { program: isSliced ? asLongProgram(limited) : limited, readsOnly });
     if (outcome instanceof Uint8Array && !isTooMuch(outcome)) {
       const largest = limit === Infinity ? undefined : largestDeliveryIn(outcome);
-      if (largest === undefined) return { told: outcome, limit };
+      if (largest === undefined) return { encodedReply: outcome, limit };
       limit = shrink(largest);
       continue;
     }
@@ -70,7 +70,7 @@ export async function askWithRetries(
   }
   assert(refusal !== undefined, 'only a refusal leads to a delivery limit');
   if (refusal instanceof DcacheError) throw refusal;
-  return { told: refusal, limit: Infinity };
+  return { encodedReply: refusal, limit: Infinity };
 }
 
 /** Returns 0 if there is no smaller limit. */

@@ -10,9 +10,9 @@ import type { Script } from '../store/requests.js';
 import { askProgram } from './program-retries.js';
 import type { RedisClient } from './redis-client.js';
 import { textOf } from './scripts/program.js';
-import { decodeAllTold, encodeBatch } from './scripts/program-batch.js';
+import { decodeBatchResults, encodeBatch } from './scripts/program-batch.js';
 
-export interface ProgramInTurn<Result> extends Script {
+export interface BatchedScript<Result> extends Script {
   /** One at least, and together. */
   readonly keys: readonly Uint8Array[];
   /** It uses no other key than its first: what concerns others goes by. */
@@ -22,16 +22,16 @@ export interface ProgramInTurn<Result> extends Script {
   /** As in a batch. */
   readonly digest: string;
   /** What comes of what it has told in a batch. */
-  resultOf(told: Uint8Array): Result;
+  resultOf(encodedReply: Uint8Array): Result;
   /** Carries it out without one. It is its turn until that is over. */
   byItself(ask: Ask): Promise<Result>;
 }
 
 /** Whatever it comes to. */
 interface Waiting {
-  readonly program: ProgramInTurn<unknown>;
-  /** Never rejects. @param told undefined: it has to go by itself */
-  finish(ask: Ask, told: Uint8Array | undefined): Promise<void>;
+  readonly program: BatchedScript<unknown>;
+  /** Never rejects. @param encodedReply undefined: it has to go by itself */
+  finish(ask: Ask, encodedReply: Uint8Array | undefined): Promise<void>;
   readonly fail: (error: unknown) => void;
 }
 
@@ -48,7 +48,7 @@ const REFUSALS: readonly ErrorCode[] = [
   'NOT_ALLOWED',
 ];
 
-export function runInTurn<Result>({ requests, node }: RedisClient, program: ProgramInTurn<Result>): Promise<Result> {
+export function runBatched<Result>({ requests, node }: RedisClient, program: BatchedScript<Result>): Promise<Result> {
   const [first] = program.keys;
   assert(first !== undefined, 'a program goes where its keys are');
   const key = program.usesOneKey ? first : undefined;
@@ -57,9 +57,13 @@ export function runInTurn<Result>({ requests, node }: RedisClient, program: Prog
     return key === undefined ? requests.alone(work) : requests.change(key, work);
   }
   return new Promise((resolve, fail) => {
-    const result = async (ask: Ask, told?: Uint8Array): Promise<Result> =>
-      told === undefined ? program.byItself(ask) : program.resultOf(told);
-    const waiting: Waiting = { program, fail, finish: (ask, told) => result(ask, told).then(resolve, fail) };
+    const result = async (ask: Ask, encodedReply?: Uint8Array): Promise<Result> =>
+      encodedReply === undefined ? program.byItself(ask) : program.resultOf(encodedReply);
+    const waiting: Waiting = {
+      program,
+      fail,
+      finish: (ask, encodedReply) => result(ask, encodedReply).then(resolve, fail),
+    };
     const last = requests.gatheringFor(key);
     if (last instanceof Batch && node.service.areTogether([last.key, first]) && last.add(waiting)) return;
     const batch = new Batch(first);
@@ -90,8 +94,8 @@ class Batch {
 
   async run(ask: Ask): Promise<void> {
     const { all } = this;
-    const told = all.length === 1 && all[0]?.program.digest === '' ? undefined : await this.askTogether(ask);
-    for (const [i, waiting] of all.entries()) await waiting.finish(ask, told?.[i]);
+    const encodedReply = all.length === 1 && all[0]?.program.digest === '' ? undefined : await this.askTogether(ask);
+    for (const [i, waiting] of all.entries()) await waiting.finish(ask, encodedReply?.[i]);
   }
 
   fail(error: unknown): void {
@@ -116,7 +120,7 @@ class Batch {
     }));
     const script = { program: encodeBatch(programs), readsOnly: programs.every(({ readsOnly }) => readsOnly) };
     try {
-      return decodeAllTold(await askProgram(ask, keys, script));
+      return decodeBatchResults(await askProgram(ask, keys, script));
     } catch (error) {
       if (error instanceof DcacheError && REFUSALS.includes(error.code)) return undefined;
       throw error;

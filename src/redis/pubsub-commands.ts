@@ -10,8 +10,8 @@ const LISTENING: readonly CommandFlag[] = ['pubsub', 'noscript', 'loading', 'sta
 export const CHANNEL_NOT_ALLOWED =
   'NOPERM this user has no permissions to access one of the channels used as arguments';
 
-function requireNames({ node, visitor }: RedisClient, names: readonly Buffer[], subject: Subject): void {
-  const isAllowed = names.every((name) => node.broker.mayUse(visitor, name, subject));
+function requireNames({ node, authContext }: RedisClient, names: readonly Buffer[], subject: Subject): void {
+  const isAllowed = names.every((name) => node.broker.mayUse(authContext, name, subject));
   if (!isAllowed) throw new CommandError(CHANNEL_NOT_ALLOWED);
 }
 
@@ -23,7 +23,7 @@ const begin =
       return client.listening.add(subject, names);
     };
     // Clients come back as soon as a node listens again, and do not ask twice.
-    return client.visitor.mustWait ? client.node.service.access.untilKnown().then(add) : add();
+    return client.authContext.mustWait ? client.node.service.access.untilKnown().then(add) : add();
   };
 
 const end =
@@ -38,8 +38,8 @@ const publish =
     const [channel, data] = [arg(args, 0), arg(args, 1)];
     const { pubSub, service } = client.node;
     const sent = await client.requests.alone(async () => {
-      if (client.visitor.mustWait) await service.access.untilKnown();
-      client.visitor.may('write');
+      if (client.authContext.mustWait) await service.access.untilKnown();
+      client.authContext.may('write');
       requireNames(client, [channel], 'channel');
       return { receivers: pubSub.publish(isSharded, channel, data) };
     });
@@ -81,7 +81,7 @@ const ROWS: readonly Row[] = [
   {
     ...{ name: 'subscribe', arity: -2, flags: LISTENING, since: '2.0.0', usage: 'channel [channel ...]' },
     summary: 'Listens to channels: what is published at any node is heard at all of them',
-    goesAlone: true,
+    isBarrier: true,
     run: begin('channel'),
   },
   {
@@ -92,7 +92,7 @@ const ROWS: readonly Row[] = [
   {
     ...{ name: 'psubscribe', arity: -2, flags: LISTENING, since: '2.0.0', usage: 'pattern [pattern ...]' },
     summary: 'Listens to all channels whose names fit a pattern',
-    goesAlone: true,
+    isBarrier: true,
     run: begin('pattern'),
   },
   {
@@ -103,7 +103,7 @@ const ROWS: readonly Row[] = [
   {
     ...{ name: 'ssubscribe', arity: -2, flags: LISTENING, since: '7.0.0', usage: 'shardchannel [shardchannel ...]' },
     summary: 'Listens to sharded channels, at whichever node',
-    goesAlone: true,
+    isBarrier: true,
     run: begin('shard'),
   },
   {

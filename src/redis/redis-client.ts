@@ -1,9 +1,9 @@
 /** What a node knows of one connection of the Redis protocol, and what commands have at hand. */
-import { setImmediate as nextTurn } from 'node:timers/promises';
+import { setImmediate as nextIteration } from 'node:timers/promises';
 import type { RpcServer } from '../actors/rpc-server.js';
 import { EMPTY_BYTES } from '../base/bytes.js';
 import { DEFAULT_USER } from '../cluster/users.js';
-import type { Visitor } from '../service/access.js';
+import type { AuthContext } from '../service/access.js';
 import type { NumberedPage } from '../service/numbered-scan.js';
 import { OrderedRequests } from './ordered-requests.js';
 import type { Tracker } from '../service/tracking/tracked-keys.js';
@@ -93,7 +93,7 @@ export class RedisClient {
   readonly id: number;
   readonly node: RedisNode;
   /** Who is at the other end, and may do what. */
-  readonly visitor: Visitor;
+  readonly authContext: AuthContext;
   readonly requests: OrderedRequests;
   readonly address: string;
   readonly localAddress: string;
@@ -118,7 +118,7 @@ export class RedisClient {
   /** Sends it what it has not asked for. The connection's. */
   push: (bytes: Uint8Array) => void = () => undefined;
   /** The same, ahead of the replies that are not sent yet. */
-  pushAtOnce: (bytes: Uint8Array) => void = () => undefined;
+  pushImmediately: (bytes: Uint8Array) => void = () => undefined;
   /** While CLIENT TRACKING is on (tracking/). */
   tracking: Tracker | undefined;
   /** So many of the next commands are not answered, as CLIENT REPLY has asked. */
@@ -145,7 +145,7 @@ export class RedisClient {
     localAddress: string;
     others: ReadonlySet<RedisClient>;
     stats: CommandStats;
-    visitor: Visitor;
+    authContext: AuthContext;
   }) {
     this.id = parts.id;
     this.node = parts.node;
@@ -153,8 +153,8 @@ export class RedisClient {
     this.localAddress = parts.localAddress;
     this.others = parts.others;
     this.stats = parts.stats;
-    this.visitor = parts.visitor;
-    this.requests = new OrderedRequests(parts.node.service, parts.visitor);
+    this.authContext = parts.authContext;
+    this.requests = new OrderedRequests(parts.node.service, parts.authContext);
   }
 
   /**
@@ -162,15 +162,15 @@ export class RedisClient {
    * that is has to be looked up when the command begins: the connection may choose another one before its turn has come.
    */
   async scanFrom(database: number, from: number, prefix: Uint8Array, limit: number): Promise<NumberedPage> {
-    const { node, visitor, partitions } = this;
-    const page = await node.service.scanFrom(visitor, from, keyIn(database, prefix), limit, partitions);
+    const { node, authContext, partitions } = this;
+    const page = await node.service.scanFrom(authContext, from, keyIn(database, prefix), limit, partitions);
     if (database === 0) return page;
     return { ...page, entries: page.entries.map((entry) => ({ ...entry, key: nameOf(entry.key) })) };
   }
 
   /** How many keys each database has, by its number. */
   async countKeys(): Promise<readonly number[]> {
-    const { keys, marked } = await this.node.service.countKeys(this.visitor, this.partitions);
+    const { keys, marked } = await this.node.service.countKeys(this.authContext, this.partitions);
     return [keys, ...marked];
   }
 
@@ -181,7 +181,7 @@ export class RedisClient {
       const { entries, next } = await this.scanFrom(database, from, prefix, ITEMS_A_PIECE);
       for (const { key } of entries) yield key;
       from = next;
-      await nextTurn();
+      await nextIteration();
     } while (from !== 0);
   }
 
@@ -193,7 +193,7 @@ export class RedisClient {
   get listening(): Subscriptions {
     this.subscriptions ??= new Subscriptions({
       broker: this.node.broker,
-      visitor: this.visitor,
+      authContext: this.authContext,
       protocol: () => this.protocol,
       push: (bytes) => this.push(bytes),
     });
@@ -212,12 +212,12 @@ export class RedisClient {
 
   /** As Redis calls him: whoever says nothing of himself is `default`. */
   get userName(): string {
-    return this.visitor.user?.name ?? DEFAULT_USER;
+    return this.authContext.user?.name ?? DEFAULT_USER;
   }
 
   /** As after connecting, but for the protocol's counters. */
   reset(): void {
-    this.visitor.logOut();
+    this.authContext.logOut();
     this.protocol = 2;
     this.database = 0;
     this.name = '';

@@ -10,14 +10,14 @@ import { DcacheError } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
 import { errorFields, type Logger } from '../base/log.js';
 import { readSocket, type SocketReader } from '../links/socket-reads.js';
-import { type Command, CommandError, mustGoAlone } from './command.js';
+import { type Command, CommandError, mustBeBarrier } from './command.js';
 import { comesTooEarly, findCommand, onceCaughtUp } from './find-command.js';
 import type { Holder, InputMemory } from './input-memory.js';
 import { inDatabase, inDatabasePaced } from './keys-among.js';
 import { isLongList, writtenInPieces } from './large-replies.js';
-import { failureReply, tellsOfTrouble } from './outcomes.js';
+import { failureReply, isClusterFailure } from './outcomes.js';
 import { ITEMS_A_PIECE, Pace, type Paced } from './pacing.js';
-import { type Batch, Place } from './place.js';
+import { type Batch, ReplySlot } from './place.js';
 import { runByPlan } from './planned-command.js';
 import { HUNG_UP, type RedisClient } from './redis-client.js';
 import {
@@ -43,11 +43,11 @@ export interface SharedByConnections {
   readonly logger: Logger;
   readonly memory: InputMemory;
   /** Requests under way from all of them. */
-  underWay: number;
+  inProgress: number;
   /** Whether one more request of a long pipeline may begin in this turn of the event loop. Else `advance` of that connection is called in the next. */
   hasTimeFor(connection: RedisConnection): boolean;
   /** Calls `advance` of that connection when others have made room. */
-  waitForRoom(connection: RedisConnection): void;
+  waitForSpace(connection: RedisConnection): void;
   onAnswered(): void;
   /** Calls `flushAndGoOn` of that connection at the end of this turn of the event loop. */
   flushLater(connection: RedisConnection): void;
@@ -77,7 +77,7 @@ export class RedisConnection implements Holder, SocketReader {
   private readonly shared: SharedByConnections;
   private readonly parser = new RequestParser();
   /** In the order of their requests. */
-  private readonly places: Place[] = [];
+  private readonly places: ReplySlot[] = [];
   private unanswered = 0;
   /** Of what was read last. */
   private batch: Batch = { unanswered: 0 };
@@ -108,7 +108,7 @@ export class RedisConnection implements Holder, SocketReader {
     this.socket = socket;
     this.shared = shared;
     client.push = (bytes) => this.push(bytes);
-    client.pushAtOnce = (bytes) => {
+    client.pushImmediately = (bytes) => {
       this.pushed.push(bytes);
       this.sendPushed();
     };
@@ -163,7 +163,7 @@ export class RedisConnection implements Holder, SocketReader {
   }
 
   private onWait(waits: boolean): void {
-    this.shared.underWay += waits ? -1 : 1;
+    this.shared.inProgress += waits ? -1 : 1;
     if (!waits) return void this.socket.pause();
     this.shared.onAnswered();
     this.letPushedPass();
@@ -203,7 +203,7 @@ export class RedisConnection implements Holder, SocketReader {
   }
 
   /** That somebody listens, or does no more, is told all the same. */
-  private silence(place: Place | undefined): void {
+  private silence(place: ReplySlot | undefined): void {
     this.client.silentCommands--;
     if (place !== undefined) place.isSilent = place.command?.name.endsWith('subscribe') !== true;
   }
@@ -267,8 +267,8 @@ export class RedisConnection implements Holder, SocketReader {
     const backlog = this.socket.writableLength + this.readyBytes;
     const isBusy = backlog > 0 || this.unanswered > 0;
     if (isBusy && backlog + this.unanswered * this.usualReplyBytes >= LIMITS.maxRedisBacklogBytes) return false;
-    if (this.shared.underWay < LIMITS.maxRedisRequestsInFlight) return true;
-    this.shared.waitForRoom(this);
+    if (this.shared.inProgress < LIMITS.maxRedisRequestsInFlight) return true;
+    this.shared.waitForSpace(this);
     return false;
   }
 
@@ -317,13 +317,13 @@ export class RedisConnection implements Holder, SocketReader {
     const command = findCommand(this.shared.commands, this.client, request);
     if (command === undefined) return void (this.isEnding = true);
     if (command instanceof CommandError) return this.tell(this.refuse(command));
-    const place = new Place(this, command, this.client.protocol, this.batch);
+    const place = new ReplySlot(this, command, this.client.protocol, this.batch);
     this.places.push(place);
-    place.goesAlone = mustGoAlone(command, args) || comesTooEarly(this.client, command);
-    if (place.goesAlone) this.isHeld = true;
+    place.isBarrier = mustBeBarrier(command, args) || comesTooEarly(this.client, command);
+    if (place.isBarrier) this.isHeld = true;
     this.unanswered++;
     place.batch.unanswered++;
-    this.shared.underWay++;
+    this.shared.inProgress++;
     const { database } = this.client.transaction ?? this.client;
     const reply =
       args.length > ITEMS_A_PIECE
@@ -340,24 +340,24 @@ export class RedisConnection implements Holder, SocketReader {
   }
 
   /** The command at that place is answered: perhaps at once, perhaps by a store that is in the middle of something. */
-  onReply(place: Place, reply: Reply): void {
+  onReply(place: ReplySlot, reply: Reply): void {
     if (isLarge(reply)) return this.putTogether(place, reply.inPieces());
     if (isLongList(reply)) {
-      return this.putTogether(place, writtenInPieces(reply, place.goesAlone ? this.client.protocol : place.protocol));
+      return this.putTogether(place, writtenInPieces(reply, place.isBarrier ? this.client.protocol : place.protocol));
     }
     const hasFailed = isError(reply);
     this.client.stats.onDone(place.command?.name ?? '', place.startedAtMs, hasFailed);
     if (hasFailed) this.client.stats.onError(errorWord(reply));
-    if (this.client.node.hangsUp && tellsOfTrouble(reply)) this.cutOff();
+    if (this.client.node.hangsUp && isClusterFailure(reply)) this.cutOff();
     place.reply = reply;
     this.readyBytes += replyBytes(reply);
-    if (place.goesAlone) {
+    if (place.isBarrier) {
       this.isHeld = false;
       place.protocol = this.client.protocol; // what HELLO answers is in the one that it has chosen
     }
     this.unanswered--;
     place.batch.unanswered--;
-    this.shared.underWay--;
+    this.shared.inProgress--;
     this.shared.onAnswered();
     if (this.isBeginning) return;
     this.flushSoon(place.batch);
@@ -367,7 +367,7 @@ export class RedisConnection implements Holder, SocketReader {
   }
 
   /** A piece of it, and the next one when others have had their turn. */
-  private putTogether(place: Place, pieces: Pieces): void {
+  private putTogether(place: ReplySlot, pieces: Pieces): void {
     let next: IteratorResult<undefined, Reply>;
     try {
       next = pieces.next();
@@ -380,7 +380,7 @@ export class RedisConnection implements Holder, SocketReader {
 
   private tell(reply: Reply): void {
     if (isError(reply)) this.client.stats.onError(errorWord(reply));
-    const place = new Place(this, undefined, this.client.protocol, this.batch);
+    const place = new ReplySlot(this, undefined, this.client.protocol, this.batch);
     place.reply = reply;
     this.readyBytes += replyBytes(reply);
     this.places.push(place);
@@ -393,12 +393,16 @@ export class RedisConnection implements Holder, SocketReader {
   }
 
   /** Of very many words, so that it goes alone. */
-  private async runLong(place: Place, command: Command, words: Paced<readonly Buffer[]>): Promise<Reply | undefined> {
+  private async runLong(
+    place: ReplySlot,
+    command: Command,
+    words: Paced<readonly Buffer[]>,
+  ): Promise<Reply | undefined> {
     return this.runOrQueue(place, command, await new Pace().through(words));
   }
 
   /** Undefined: the place will hear of it. */
-  private runOrQueue(place: Place, command: Command, args: readonly Buffer[]): Reply | Promise<Reply> | undefined {
+  private runOrQueue(place: ReplySlot, command: Command, args: readonly Buffer[]): Reply | Promise<Reply> | undefined {
     const { transaction, requests, tracking, node } = this.client;
     if (tracking instanceof Tracking) place.onSent = tracking.onCommand(command, args);
     if (transaction !== undefined && !NOT_QUEUED.has(command.name))

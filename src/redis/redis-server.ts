@@ -8,7 +8,7 @@ import { errorFields, type Logger } from '../base/log.js';
 import type { Connected } from '../reports/activity/connected-clients.js';
 import { AcceptedSockets } from '../links/accepted-sockets.js';
 import { OPEN_PORT, type PortGuard } from '../security/port-guard.js';
-import { Visitor, type Identity } from '../service/access.js';
+import { AuthContext, type Identity } from '../service/access.js';
 import type { Command } from './command.js';
 import { COMMANDS } from './command-table.js';
 import { CommandStats, RedisClient, type RedisNode } from './redis-client.js';
@@ -40,7 +40,7 @@ export class RedisServer {
   private readonly connections = new Set<RedisConnection>();
   private readonly clients = new Set<RedisClient>();
   private readonly shared: SharedByConnections;
-  private readonly waitingForRoom = new Set<RedisConnection>();
+  private readonly waitingForSpace = new Set<RedisConnection>();
   private readonly waitingForTime = new Set<RedisConnection>();
   /** Of this turn of the event loop; undefined while there has been no long pipeline. */
   private pipelinesUntilMs: number | undefined;
@@ -58,9 +58,9 @@ export class RedisServer {
       output: new ReplyBuffer(),
       logger,
       memory: new InputMemory(LIMITS.maxLargeBytesInFlight, eventLoopScheduler),
-      underWay: 0,
+      inProgress: 0,
       hasTimeFor: (connection) => this.hasTimeFor(connection),
-      waitForRoom: (connection) => void this.waitingForRoom.add(connection),
+      waitForSpace: (connection) => void this.waitingForSpace.add(connection),
       onAnswered: () => this.onAnswered(),
       flushLater: (connection) => this.flushLater(connection),
       flushInTime: (connection) => this.flushInTime(connection),
@@ -73,7 +73,7 @@ export class RedisServer {
 
   get connected(): readonly Connected[] {
     const protocol = PROTOCOLS[this.node.serverMode];
-    return [...this.clients].map(({ visitor: { from, user }, isListening }) => {
+    return [...this.clients].map(({ authContext: { from, user }, isListening }) => {
       return { from, protocol, user: user?.name ?? '', listening: Number(isListening) };
     });
   }
@@ -131,13 +131,13 @@ export class RedisServer {
     const localAddress = `${socket.localAddress}:${socket.localPort}`;
     const id = ++this.stats.connections;
     const { node, stats, clients: others } = this;
-    const visitor = new Visitor(node.service.access, {
+    const authContext = new AuthContext(node.service.access, {
       identity,
       from: socket.remoteAddress ?? '',
       port: socket.remotePort,
       needsUser: node.servesUsersOnly,
     });
-    const client = new RedisClient({ id, node, address, localAddress, others, stats, visitor });
+    const client = new RedisClient({ id, node, address, localAddress, others, stats, authContext });
     this.clients.add(client);
     this.connections.add(new RedisConnection(client, socket, this.shared));
   }
@@ -145,21 +145,21 @@ export class RedisServer {
   private onClosed(connection: RedisConnection): void {
     this.connections.delete(connection);
     this.clients.delete(connection.client);
-    this.waitingForRoom.delete(connection);
+    this.waitingForSpace.delete(connection);
     if (this.connections.size === 0) this.onEmpty?.();
   }
 
   private hasTimeFor(connection: RedisConnection): boolean {
     if (this.pipelinesUntilMs === undefined) {
       this.pipelinesUntilMs = performance.now() + PIPELINES_MS;
-      setImmediate(() => this.onNextTurn());
+      setImmediate(() => this.onNextIteration());
     }
     if (performance.now() < this.pipelinesUntilMs) return true;
     this.waitingForTime.add(connection);
     return false;
   }
 
-  private onNextTurn(): void {
+  private onNextIteration(): void {
     const waiting = [...this.waitingForTime];
     this.waitingForTime.clear();
     this.pipelinesUntilMs = undefined;
@@ -168,9 +168,9 @@ export class RedisServer {
 
   /** Connections that wait for others take turns, first come first served. */
   private onAnswered(): void {
-    if (this.waitingForRoom.size === 0 || this.shared.underWay > LIMITS.maxRedisRequestsInFlight / 2) return;
-    const waiting = [...this.waitingForRoom];
-    this.waitingForRoom.clear();
+    if (this.waitingForSpace.size === 0 || this.shared.inProgress > LIMITS.maxRedisRequestsInFlight / 2) return;
+    const waiting = [...this.waitingForSpace];
+    this.waitingForSpace.clear();
     setImmediate(() => {
       for (const connection of waiting) connection.advance();
     });

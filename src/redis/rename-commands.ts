@@ -16,11 +16,11 @@ import { anyIn } from '../store/hashes/hash-answers.js';
 import { ALWAYS, type Condition, FOREVER, type KeyRequest, type Lifetime, type SeenKey } from '../store/requests.js';
 import { putCollection } from './collections/put-collection.js';
 import { arg, type Command, CommandError, ONE_KEY, syntaxError, word } from './command.js';
-import { carryOutAtOnce } from './commands-at-once.js';
+import { executeAtomically } from './commands-at-once.js';
 import { databaseNumber, requireDatabase } from './database-number.js';
 import { joined } from './large-replies.js';
 import { Pace } from './pacing.js';
-import { asked, type Course } from './plan.js';
+import { asked, type CommandHandler } from './plan.js';
 import { type CommandRow, toCommand } from './planned-command.js';
 import type { RedisClient } from './redis-client.js';
 import { OK, type Reply } from './replies.js';
@@ -34,7 +34,7 @@ interface Transfer {
   /** Whatever is there goes. */
   readonly replaces: boolean;
   /** What is answered when it is done, when there is something at the target that stays, and when there is no source. May throw a CommandError. */
-  readonly tell: (outcome: Outcome) => Reply;
+  readonly toReply: (outcome: Outcome) => Reply;
 }
 
 type Outcome = 'done' | 'occupied' | 'missing';
@@ -42,7 +42,7 @@ type Outcome = 'done' | 'occupied' | 'missing';
 function rename(replaces: boolean) {
   return (args: readonly Buffer[]): Transfer => ({
     ...{ from: arg(args, 0), to: arg(args, 1), moves: true, replaces },
-    tell(outcome) {
+    toReply(outcome) {
       if (outcome === 'missing') throw new CommandError('ERR no such key');
       return replaces ? OK : outcome === 'done' ? 1 : 0;
     },
@@ -60,7 +60,7 @@ function move(args: readonly Buffer[]): Transfer {
   const from = arg(args, 0);
   const to = moved(from, databaseNumber(arg(args, 1)));
   if (from.equals(to)) throw new CommandError(SAME);
-  return { ...{ from, to, moves: true, replaces: false }, tell: (outcome) => (outcome === 'done' ? 1 : 0) };
+  return { ...{ from, to, moves: true, replaces: false }, toReply: (outcome) => (outcome === 'done' ? 1 : 0) };
 }
 
 function copy(args: readonly Buffer[]): Transfer {
@@ -76,24 +76,24 @@ function copy(args: readonly Buffer[]): Transfer {
   const from = arg(args, 0);
   const to = database === undefined ? arg(args, 1) : moved(arg(args, 1), database);
   if (from.equals(to)) throw new CommandError(SAME);
-  return { ...{ from, to, moves: false, replaces }, tell: (outcome) => (outcome === 'done' ? 1 : 0) };
+  return { ...{ from, to, moves: false, replaces }, toReply: (outcome) => (outcome === 'done' ? 1 : 0) };
 }
 
 /** Where the keys are at hand. */
-function* go({ from, to, moves, replaces, tell }: Transfer): Course {
+function* go({ from, to, moves, replaces, toReply }: Transfer): CommandHandler {
   const source = yield* asked({ type: 'inspect', key: from });
-  if (!source.found) return tell('missing');
-  if (from.equals(to)) return tell(replaces ? 'done' : 'occupied');
-  if (!replaces && (yield* asked({ type: 'inspect', key: to })).found) return tell('occupied');
+  if (!source.found) return toReply('missing');
+  if (from.equals(to)) return toReply(replaces ? 'done' : 'occupied');
+  if (!replaces && (yield* asked({ type: 'inspect', key: to })).found) return toReply('occupied');
   if (moves && source.fieldCount !== undefined) {
-    yield { type: 'change-hash', key: to, change: { type: 'take-over', from, of: source.of ?? 'hash' } };
-    return tell('done');
+    yield { type: 'change-hash', key: to, change: { type: 'rename', from, of: source.of ?? 'hash' } };
+    return toReply('done');
   }
   const { value } = yield* asked({ type: 'get', key: from, hash: { type: 'any' } });
-  if (value === null) return tell('missing');
+  if (value === null) return toReply('missing');
   for (const request of writesOf(to, anyIn(value), lifetimeUntil(source.expiresAtMs))) yield request;
   if (moves) yield { type: 'delete', key: from, condition: ALWAYS };
-  return tell('done');
+  return toReply('done');
 }
 
 /** Of a value that others go on changing. */
@@ -131,16 +131,16 @@ function run(client: RedisClient, command: string, args: readonly Buffer[], tran
   return client.requests.alone(async (ask) => {
     if (service.areTogether(keys)) {
       const list = { watched: [], commands: [[Buffer.from(command), ...args]], readsOnly: false };
-      const answer = await carryOutAtOnce(client, ask, keys, list);
+      const answer = await executeAtomically(client, ask, keys, list);
       if (typeof answer === 'object')
         return { type: 'written', bytes: 'refused' in answer ? answer.refused : answer[0]! };
     }
-    return transfer.tell(await inSteps(ask, transfer));
+    return transfer.toReply(await inSteps(ask, transfer));
   });
 }
 
 /** One key after the other. */
-export async function inSteps(ask: Ask, { from, to, moves, replaces }: Omit<Transfer, 'tell'>): Promise<Outcome> {
+export async function inSteps(ask: Ask, { from, to, moves, replaces }: Omit<Transfer, 'toReply'>): Promise<Outcome> {
   /** The copy, where the source has changed since it was made. */
   let outdated: SeenKey | undefined;
   for (let tries = 0; tries < MOST_TRIES; tries++) {
@@ -221,7 +221,7 @@ function missing(key: Uint8Array): SeenKey {
   return { key, version: 0, expiresAtMs: null };
 }
 
-type Row = Omit<CommandRow, 'run' | 'plan' | 'course'> & {
+type Row = Omit<CommandRow, 'run' | 'plan' | 'handler'> & {
   readonly transfer: (args: readonly Buffer[]) => Transfer;
 };
 
@@ -267,7 +267,7 @@ export const RENAME_COMMANDS: readonly Command[] = ROWS.map(({ transfer, ...row 
     keys: [1, 2, 1],
     ...row,
     run: (client, args) => run(client, row.name, args, transfer(args)),
-    course: (args) => go(transfer(args)),
+    handler: (args) => go(transfer(args)),
     keysOf: (args) => keysOf(transfer, args),
   }),
 );

@@ -13,7 +13,7 @@ import { keysAmong } from './keys-among.js';
 import { forEachKey } from './many-keys.js';
 import { failureReply } from './outcomes.js';
 import { askWithRetries, possibleRetries } from './program-retries.js';
-import { runInTurn } from './programs-in-turn.js';
+import { runBatched } from './programs-in-turn.js';
 import type { QueuedCommand, RedisClient } from './redis-client.js';
 import { CHANNEL_NOT_ALLOWED } from './pubsub-commands.js';
 import { errorReply, OK, type Reply } from './replies.js';
@@ -45,9 +45,9 @@ function placesOfKeys(args: readonly Buffer[]): Command['keys'] {
 }
 
 /** A user who may only read runs scripts that only read. */
-function mayWrite({ visitor }: RedisClient): boolean {
+function mayWrite({ authContext }: RedisClient): boolean {
   try {
-    visitor.may('write');
+    authContext.may('write');
     return true;
   } catch (error) {
     if (error instanceof DcacheError) return false;
@@ -107,7 +107,7 @@ async function run(call: Call, text: Buffer, ask?: Ask): Promise<Reply> {
     const { client } = call;
     const sent: Promise<number>[] = [];
     for (const { isSharded, channel, data } of messages) {
-      if (!mayUseChannel(client.visitor, channel)) return errorReply(CHANNEL_NOT_ALLOWED);
+      if (!mayUseChannel(client.authContext, channel)) return errorReply(CHANNEL_NOT_ALLOWED);
       sent.push(client.node.pubSub.publish(isSharded, channel, data));
     }
     // As after a PUBLISH: what is answered has left, also if this node dies next.
@@ -119,7 +119,7 @@ async function run(call: Call, text: Buffer, ask?: Ask): Promise<Reply> {
 }
 
 function scopeOf({ client, database, keys, listed, unstorable }: Call): ScriptScope {
-  const prefixes = client.visitor.user?.prefixes ?? [];
+  const prefixes = client.authContext.user?.prefixes ?? [];
   const isCluster = client.node.owners !== undefined;
   return { database, isCluster, declared: keys.length, prefixes, lists: listed?.lists, unstorable };
 }
@@ -179,23 +179,23 @@ async function execute(call: Call, text: Buffer, ask?: Ask): Promise<Uint8Array>
     return { program: encodeProgram(program), readsOnly };
   };
   const key = keys[0] ?? runWithoutKeys(scripts.engine, scriptWith(text));
-  if (!(key instanceof Uint8Array)) return withLists(call, text, key.told, ask);
+  if (!(key instanceof Uint8Array)) return withLists(call, text, key.encodedReply, ask);
   if (!service.areTogether(keys)) throw crossSlot(owners);
   const named = keys.length === 0 ? [key] : keys;
   const byItself = async (askNow: Ask, whole: Script): Promise<Uint8Array> => {
-    const { told } = await askWithRetries(askNow, named, whole, possibleRetries(service));
-    return withLists(call, text, told, askNow);
+    const { encodedReply } = await askWithRetries(askNow, named, whole, possibleRetries(service));
+    return withLists(call, text, encodedReply, askNow);
   };
   if (ask !== undefined) return byItself(ask, scriptWith(text));
   const script = scriptWith(digest === '' ? text : EMPTY_BYTES);
-  return runInTurn(client, {
+  return runBatched(client, {
     program: script.program,
     readsOnly,
     digest,
     words: args.length,
     keys: named,
     usesOneKey: keys.length === 1 && (!service.hasDatabases || scripts.plain.has(text)),
-    resultOf: (told) => told,
+    resultOf: (encodedReply) => encodedReply,
     byItself: (askNow) => byItself(askNow, digest === '' ? script : scriptWith(text)),
   });
 }
@@ -203,10 +203,10 @@ async function execute(call: Call, text: Buffer, ask?: Ask): Promise<Uint8Array>
 /** Each may ask for lists by what it has found in those before. */
 const MOST_RUNS = 16;
 
-/** `told`, unless the script has to run again with lists of keys. */
-function withLists(call: Call, text: Buffer, told: Uint8Array, ask?: Ask): Uint8Array | Promise<Uint8Array> {
-  const wanted = wantedLists(told);
-  if (wanted === undefined) return told;
+/** `encodedReply`, unless the script has to run again with lists of keys. */
+function withLists(call: Call, text: Buffer, encodedReply: Uint8Array, ask?: Ask): Uint8Array | Promise<Uint8Array> {
+  const wanted = wantedLists(encodedReply);
+  if (wanted === undefined) return encodedReply;
   const { client, listed: { lists: before, runs } = { lists: [], runs: 0 } } = call;
   if (runs === MOST_RUNS) throw new CommandError('ERR the script calls KEYS with ever new patterns; nothing is done');
   const again = async (askNow: Ask): Promise<Uint8Array> => {

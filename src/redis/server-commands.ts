@@ -15,7 +15,7 @@ function config(client: RedisClient, args: readonly Buffer[]): Reply | Promise<R
   const subcommand = word(args, 0);
   if (subcommand === 'set') return changeSetting(client, args.slice(1));
   if (subcommand === 'resetstat' && args.length === 1) {
-    client.visitor.may('admin');
+    client.authContext.may('admin');
     client.stats.reset();
     return OK;
   }
@@ -158,7 +158,7 @@ export function serverCommands(table: ReadonlyMap<string, Command>): readonly Co
       },
       summary:
         'Settings that clients ask for; they are changed where the node is started, but for `notify-keyspace-events`. Those for packing, like `hash-max-listpack-entries`, are taken and have no effect. RESETSTAT has INFO count anew',
-      goesAlone: true,
+      isBarrier: true,
       run: config,
     },
     {
@@ -286,9 +286,9 @@ async function infoText(sections: Sections, client: RedisClient, asked: readonly
   const wantsAll = asked.some((name) => EVERYTHING.includes(name));
   const wantsUsual = asked.length === 0 || asked.includes('default');
   const parts: string[] = [];
-  for (const [name, tell] of Object.entries(sections)) {
+  for (const [name, toReply] of Object.entries(sections)) {
     if (!asked.includes(name) && !wantsAll && (!wantsUsual || ONLY_ASKED.includes(name))) continue;
-    const lines = Object.entries(await tell(client)).map(([field, value]) => `${field}:${value}\r\n`);
+    const lines = Object.entries(await toReply(client)).map(([field, value]) => `${field}:${value}\r\n`);
     parts.push(`# ${name[0]?.toUpperCase()}${name.slice(1)}\r\n${lines.join('')}`);
   }
   return parts.join('\r\n');

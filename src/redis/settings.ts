@@ -1,6 +1,6 @@
 /** The settings of a node by the names that Redis has for them, for clients that ask before they begin. */
 import { LIMITS } from '../base/limits.js';
-import { MOST_SLOW_REQUESTS, SLOW_MS } from '../reports/activity/slow-requests.js';
+import { MAX_SLOW_REQUESTS, SLOW_MS } from '../reports/activity/slow-requests.js';
 import { DATABASES } from '../store/databases.js';
 import { EVENT_LETTERS, settingOf } from '../links/pubsub/notifications.js';
 import { arg, CommandError, word } from './command.js';
@@ -33,14 +33,14 @@ export function settingsOf(node: RedisNode): Readonly<Record<string, string>> {
     maxclients: String(node.maxClients),
     'proto-max-bulk-len': String(LIMITS.maxValueBytes),
     'slowlog-log-slower-than': String(SLOW_MS * 1000),
-    'slowlog-max-len': String(MOST_SLOW_REQUESTS),
+    'slowlog-max-len': String(MAX_SLOW_REQUESTS),
     'cluster-enabled': node.owners === undefined ? 'no' : 'yes',
     ...node.tunings.all,
   };
 }
 
 /** CONFIG SET. @param args behind SET */
-export async function changeSetting({ node, visitor }: RedisClient, args: readonly Buffer[]): Promise<Reply> {
+export async function changeSetting({ node, authContext }: RedisClient, args: readonly Buffer[]): Promise<Reply> {
   if (args.length === 0 || args.length % 2 === 1) {
     throw new CommandError("ERR wrong number of arguments for 'config|set' command");
   }
@@ -55,7 +55,7 @@ export async function changeSetting({ node, visitor }: RedisClient, args: readon
   if (!isOfKeyEvents && others.some(([name, text]) => now[name] !== text && !waivesDurability(name, text))) {
     throw new CommandError('ERR CONFIG SET failed - settings are those that the node was started with');
   }
-  visitor.may('admin');
+  authContext.may('admin');
   const refusal = isOfKeyEvents
     ? await changeKeyEvents(node, arg(args, 1))
     : node.tunings.change(changes.filter(([name]) => isTuning(name)));

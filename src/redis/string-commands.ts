@@ -23,7 +23,7 @@ import {
   type CommandFlag,
 } from './command.js';
 import { forEachKey } from './many-keys.js';
-import { ask, asked, askEach, type Course, type Plan } from './plan.js';
+import { ask, asked, askEach, type CommandHandler, type Plan } from './plan.js';
 import { toCommand, type CommandRow } from './planned-command.js';
 import type { RedisClient } from './redis-client.js';
 import { OK, releaseRedisReply, type Reply } from './replies.js';
@@ -112,8 +112,8 @@ function addDecimal(args: readonly Buffer[]): Plan {
   const delta = arg(args, 1).toString('latin1');
   if (/^[+-]?inf(inity)?$/i.test(delta)) throw new CommandError(NOT_FINITE);
   if (parseDecimal(delta) === undefined) throw new CommandError(NO_FLOAT);
-  const tell = ({ value }: { value: string }): Reply => value;
-  return ask({ type: 'add', key: arg(args, 0), delta }, tell, refusedFor(NO_FLOAT, NOT_FINITE));
+  const toReply = ({ value }: { value: string }): Reply => value;
+  return ask({ type: 'add', key: arg(args, 0), delta }, toReply, refusedFor(NO_FLOAT, NOT_FINITE));
 }
 
 function getEx(args: readonly Buffer[]): Plan {
@@ -179,7 +179,7 @@ function setsOf(command: string, args: readonly Buffer[]): Extract<KeyRequest, {
   return Array.from({ length: args.length / 2 }, (_, i) => plainSet(arg(args, 2 * i), arg(args, 2 * i + 1)));
 }
 
-function* setAllWhereMissing(args: readonly Buffer[]): Course {
+function* setAllWhereMissing(args: readonly Buffer[]): CommandHandler {
   const sets = setsOf('msetnx', args);
   let found = 0;
   for (const { key } of sets) if ((yield* asked({ type: 'inspect', key })).found) found++;
@@ -276,7 +276,7 @@ const ROWS: readonly CommandRow[] = [
     },
     summary: 'Sets several keys at once if none of them exists; in ecc mode keys of one slot',
     run: setAllIfAbsent,
-    course: setAllWhereMissing,
+    handler: setAllWhereMissing,
   },
   {
     ...{ name: 'incr', arity: 2, flags: WRITE, since: '1.0.0', usage: 'key' },

@@ -1,6 +1,6 @@
 /** What one connection listens to, and how it is told. */
 import { toLatin1 } from '../base/bytes.js';
-import type { Visitor } from '../service/access.js';
+import type { AuthContext } from '../service/access.js';
 import type { Message, Subject, Subscriber } from '../links/pubsub/channels.js';
 import { type Protocol, type Reply, writtenReply } from './replies.js';
 
@@ -16,19 +16,19 @@ export interface Broker {
   /** Resolves when the subscriber receives everything that is published from then on. */
   subscribe(subject: Subject, names: readonly Uint8Array[], subscriber: Subscriber): Promise<void>;
   unsubscribe(subject: Subject, names: readonly Uint8Array[], subscriber: Subscriber): void;
-  mayUse(visitor: Visitor, name: Uint8Array, subject?: Subject): boolean;
+  mayUse(authContext: AuthContext, name: Uint8Array, subject?: Subject): boolean;
 }
 
-export interface SubscriptionsParts {
+export interface SubscriptionsDeps {
   readonly broker: Broker;
-  readonly visitor: Visitor;
+  readonly authContext: AuthContext;
   readonly protocol: () => Protocol;
   /** Sends what was not asked for. */
   readonly push: (bytes: Uint8Array) => void;
 }
 
 export class Subscriptions implements Subscriber {
-  private readonly parts: SubscriptionsParts;
+  private readonly deps: SubscriptionsDeps;
   /** By their text. */
   private readonly names: Readonly<Record<Subject, Map<string, Uint8Array>>> = {
     channel: new Map(),
@@ -36,8 +36,8 @@ export class Subscriptions implements Subscriber {
     shard: new Map(),
   };
 
-  constructor(parts: SubscriptionsParts) {
-    this.parts = parts;
+  constructor(deps: SubscriptionsDeps) {
+    this.deps = deps;
   }
 
   count(subject: Subject): number {
@@ -54,7 +54,7 @@ export class Subscriptions implements Subscriber {
       this.names[subject].set(toLatin1(name), name);
       return this.tellOf(subject, WORDS[subject].begun, name);
     });
-    await this.parts.broker.subscribe(subject, names, this);
+    await this.deps.broker.subscribe(subject, names, this);
     return { type: 'several', replies: told };
   }
 
@@ -64,7 +64,7 @@ export class Subscriptions implements Subscriber {
     const { ended } = WORDS[subject];
     const gone = names.length > 0 ? names : [...known.values()];
     if (gone.length === 0) return this.tellOf(subject, ended, null);
-    this.parts.broker.unsubscribe(subject, gone, this);
+    this.deps.broker.unsubscribe(subject, gone, this);
     const replies = gone.map((name) => {
       known.delete(toLatin1(name));
       return this.tellOf(subject, ended, name);
@@ -77,9 +77,9 @@ export class Subscriptions implements Subscriber {
   }
 
   onMessage(message: Message, pattern: Uint8Array | undefined): void {
-    const { broker, visitor, push, protocol } = this.parts;
+    const { broker, authContext, push, protocol } = this.deps;
     // Users change while connections stand.
-    if (!broker.mayUse(visitor, message.channel)) return;
+    if (!broker.mayUse(authContext, message.channel)) return;
     const version = protocol();
     const name = pattern === undefined ? version : `${version} ${toLatin1(pattern)}`;
     push(message.inForm(name, () => writtenReply(replyOf(message, pattern), version)));

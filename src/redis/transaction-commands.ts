@@ -8,14 +8,22 @@ import { LIMITS } from '../base/limits.js';
 import { LISTED_SCRIPTS_CLUSTER_VERSION } from '../cluster/cluster-version.js';
 import { isStorableKey, isWrite, type KeyReply, type KeyRequest, type SeenKey } from '../store/requests.js';
 import { NOT_YET } from '../service/by-old-requests.js';
-import { ALL_KEYS, CommandError, crossSlot, mustGoAlone, NO_KEYS, type Command, type CommandFlag } from './command.js';
-import { carryOutAtOnce } from './commands-at-once.js';
+import {
+  ALL_KEYS,
+  CommandError,
+  crossSlot,
+  mustBeBarrier,
+  NO_KEYS,
+  type Command,
+  type CommandFlag,
+} from './command.js';
+import { executeAtomically } from './commands-at-once.js';
 import { databaseBehind } from './database-number.js';
 import { keysAmong } from './keys-among.js';
 import { forEachKey } from './many-keys.js';
 import { failureReply } from './outcomes.js';
 import { ITEMS_A_PIECE, mapPaced, Pace } from './pacing.js';
-import { tellReplies, type Plan } from './plan.js';
+import { toReplies, type Plan } from './plan.js';
 import { NO_RETRIES, possibleRetries, type Retries } from './program-retries.js';
 import type { QueuedCommand, RedisClient, RedisNode, Transaction } from './redis-client.js';
 import { errorReply, OK, releaseRedisReply, type Reply } from './replies.js';
@@ -55,8 +63,8 @@ const isOfConnection = ({ command: { group, name } }: QueuedCommand): boolean =>
 const isEval = ({ command }: QueuedCommand): boolean => command.name.startsWith('eval');
 const writes = ({ command }: QueuedCommand): boolean => command.flags.includes('write');
 /** Nothing may overtake it, nor be overtaken by it. */
-const goesAlone = (queued: QueuedCommand | undefined): boolean =>
-  queued === undefined || isOfConnection(queued) || mustGoAlone(queued.command, queued.args);
+const isBarrier = (queued: QueuedCommand | undefined): boolean =>
+  queued === undefined || isOfConnection(queued) || mustBeBarrier(queued.command, queued.args);
 
 /** What was watched is forgotten in any case. */
 function end(client: RedisClient, command: string): Transaction & { readonly watched: readonly WatchedKey[] } {
@@ -80,7 +88,7 @@ interface Step {
 
 function stepOf(queued: QueuedCommand): Step {
   const { command, args } = queued;
-  const keys = command.course && (command.keysOf?.(args) ?? keysAmong(command, args));
+  const keys = command.handler && (command.keysOf?.(args) ?? keysAmong(command, args));
   try {
     return command.plan === undefined ? { queued, keys } : { queued, keys, plan: command.plan(args) };
   } catch (error) {
@@ -168,7 +176,7 @@ async function whereKeysAre(
   const readsOnly = !steps.some(({ queued, listed }) => writes(queued) || listed?.readsOnly === false);
   const list = { watched, commands, readsOnly };
   const retries = retriesFor(client, steps, watched.length > 0);
-  const answer = await client.requests.alone((ask) => carryOutAtOnce(client, ask, keys, list, retries));
+  const answer = await client.requests.alone((ask) => executeAtomically(client, ask, keys, list, retries));
   if (answer === 'changed') return NOTHING_DONE;
   if (answer === 'tooLarge') {
     if (watched.length === 0) return undefined;
@@ -221,14 +229,14 @@ async function atOnce(
   let place = 0;
   for (const { queued, plan, reply } of steps) {
     if (plan === undefined) told.push(reply ?? (await client.run(queued)));
-    else told.push(tell(plan, replies.slice(place, (place += plan.requests.length))));
+    else told.push(toReply(plan, replies.slice(place, (place += plan.requests.length))));
   }
   return told;
 }
 
-function tell(plan: Plan, replies: readonly KeyReply[]): Reply {
+function toReply(plan: Plan, replies: readonly KeyReply[]): Reply {
   try {
-    return tellReplies(plan, replies);
+    return toReplies(plan, replies);
   } catch (error) {
     return failureReply(error, true);
   }
@@ -242,7 +250,7 @@ async function inOrder(client: RedisClient, queued: readonly QueuedCommand[]): P
     for (let from = 0; from < queued.length;) {
       let end = from + 1;
       const most = from + LIMITS.maxRequestsPerRedisConnection;
-      if (!goesAlone(queued[from])) while (end < most && !goesAlone(queued[end])) end++;
+      if (!isBarrier(queued[from])) while (end < most && !isBarrier(queued[end])) end++;
       await pace.pause();
       const together = await forEachKey(queued.slice(from, end), client.run, releaseRedisReply);
       for (const reply of together) replies.push(reply);
@@ -279,7 +287,7 @@ export const TRANSACTION_COMMANDS: readonly Command[] = [
     ...{ name: 'exec', arity: 1, flags: [], keys: NO_KEYS, group: 'transactions', since: '1.2.0', usage: '' },
     summary:
       'Carries them out: all at once for keys of one slot, in raft mode for all keys; else in order, and others may see the middle',
-    goesAlone: true,
+    isBarrier: true,
     run: async (client) => {
       client.isExecuting = true;
       try {
@@ -302,7 +310,7 @@ export const TRANSACTION_COMMANDS: readonly Command[] = [
     usage: 'key [key ...]',
     summary: 'Lets EXEC do nothing if one of the keys changes before it, its time to live included',
     // What is read behind it has to be what is watched, or newer.
-    goesAlone: true,
+    isBarrier: true,
     run: watch,
   },
   {

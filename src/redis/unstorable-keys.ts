@@ -4,7 +4,7 @@
  */
 import { DcacheError } from '../base/errors.js';
 import type { KvAnswer } from '../service/ask.js';
-import { DraftStore } from '../store/draft-store.js';
+import { TransactionOverlay } from '../store/draft-store.js';
 import { isStorableKey, type KeyRequest } from '../store/requests.js';
 import type { CommandFacts } from './command-facts.js';
 
@@ -14,7 +14,7 @@ const MOVING_COMMANDS = new Set(['rename', 'renamenx', 'move', 'smove']);
 
 /** Answers a request for a key that cannot be stored. @throws DcacheError KEY_TOO_LARGE if it would give the key a value */
 export function answerForUnstorable(request: KeyRequest): KvAnswer {
-  const reply = new DraftStore().carryOut(request);
+  const reply = new TransactionOverlay().execute(request);
   if (reply.type === 'rejected') throw new DcacheError(reply.code, reply.message);
   return reply;
 }

@@ -3,7 +3,7 @@
  * process has until the map says what that is good for (docs/replication.md, I29). An image owns the memory in it.
  */
 import type { ClusterId, Incarnation, NodeId } from '../base/ids.js';
-import { formerMember, type Group, type GroupMember, placeOf } from '../cluster/cluster-map.js';
+import { formerMember, type Group, type GroupMember, shardPositionOf } from '../cluster/cluster-map.js';
 import type { PartitionStore } from '../store/partition-store.js';
 import type { SlabPool } from '../store/slab-pool.js';
 import type { EntryHeader } from './entry-codec.js';
@@ -81,12 +81,12 @@ export function nameOf({ cut, lives }: GroupImage): CutName {
 }
 
 /** Whether it is of the place that its node has now, and of nothing that has begun empty since. */
-export function fitsPlace(image: GroupImage, group: Group): boolean {
-  return placeOf(group, image.nodeId) === image.place && !hasBegunAnew(image, group);
+export function fitsPosition(image: GroupImage, group: Group): boolean {
+  return shardPositionOf(group, image.nodeId) === image.place && !hasRestartedEmpty(image, group);
 }
 
 /** Whether a partition in the image has started empty since the image was cut. */
-export function hasBegunAnew(image: ImageHead, group: Group): boolean {
+export function hasRestartedEmpty(image: ImageHead, group: Group): boolean {
   return heldPositions(image).some((position) => group.logStarts[position] !== image.logStarts[position]);
 }
 

@@ -11,7 +11,7 @@ import type { Group, GroupMember } from '../cluster/cluster-map.js';
 import type { DataReport } from '../cluster/heartbeat.js';
 import type { Append, DataMessage, DataShard, ShardReply } from './messages.js';
 import type { GroupHoldings } from './group-image.js';
-import { GroupRoles, type GroupRolesParts } from './group-roles.js';
+import { GroupRoles, type GroupRolesDeps } from './group-roles.js';
 import type { ParityShards } from './parity-shards.js';
 import type { PartitionState } from './partition-state.js';
 import type { Primary } from './primary.js';
@@ -21,7 +21,7 @@ type PartitionMessage = Exclude<DataMessage, { type: 'shard-request' | 'shard-re
 type Shards = Pick<ShardReply, 'data' | 'parity'>;
 
 export class GroupReplica {
-  private readonly parts: GroupRolesParts;
+  private readonly deps: GroupRolesDeps;
   private group: Group;
   private readonly roles: GroupRoles;
   private letGoEpoch = 0;
@@ -31,8 +31,8 @@ export class GroupReplica {
    */
   private readonly early = new Map<number, { readonly from: GroupMember; readonly append: Append }>();
 
-  constructor({ inherited, ...parts }: GroupRolesParts, group: Group) {
-    this.parts = parts;
+  constructor({ inherited, ...parts }: GroupRolesDeps, group: Group) {
+    this.deps = parts;
     this.group = group;
     this.roles = new GroupRoles({ ...parts, inherited }, group);
   }
@@ -100,9 +100,9 @@ export class GroupReplica {
   }
 
   /** The process ends: hands over all that is here. The replica is not used again. */
-  bequeath(): GroupHoldings {
+  exportImages(): GroupHoldings {
     this.roles.sums.forget();
-    return this.roles.bequeath();
+    return this.roles.exportImages();
   }
 
   /** For an image; see GroupRoles. */
@@ -123,7 +123,7 @@ export class GroupReplica {
     if (epoch !== this.group.epoch) return;
     this.letGoEpoch = epoch;
     for (const primary of this.roles.primaries) primary.letGo(epoch);
-    this.parts.port.onRolesChanged();
+    this.deps.port.onRolesChanged();
   }
 
   /** A connection to `peer` stands: what was sent over an earlier one may be lost. */
@@ -156,7 +156,7 @@ export class GroupReplica {
     if (message.type === 'append' && message.epoch > this.group.epoch) this.maybeHold(from, message);
     const holding = this.roles.holdings[message.position];
     if (holding === undefined) {
-      this.parts.port.onMisdirected();
+      this.deps.port.onMisdirected();
       if (message.type === 'append') this.replyNotYet(from, message);
       return;
     }
@@ -262,7 +262,7 @@ export class GroupReplica {
    */
   shardsOf(stripe: number): Shards {
     const data: DataShard[] = [];
-    for (let position = 0; position < this.parts.k; position++) {
+    for (let position = 0; position < this.deps.k; position++) {
       const segment = this.state(position)?.store.table.maybe(stripe);
       if (segment === undefined || segment.state === 'open' || !segment.isRaw) continue;
       const { checksum, length } = segment;
@@ -302,7 +302,7 @@ export class GroupReplica {
   private replyNotYet(from: GroupMember, message: Extract<DataMessage, { type: 'append' }>): void {
     const { group, position, epoch, joinIndex, prevIndex } = message;
     const status = epoch < this.group.epoch ? 'stale' : 'not-yet';
-    this.parts.port.send(from.nodeId, {
+    this.deps.port.send(from.nodeId, {
       type: 'append-reply',
       group,
       position,
@@ -312,7 +312,7 @@ export class GroupReplica {
       index: prevIndex,
       appliedIndex: 0,
       freeBytes: 0,
-      pressure: this.parts.memory.pressure,
+      pressure: this.deps.memory.pressure,
     });
   }
 }

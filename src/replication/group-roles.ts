@@ -11,7 +11,7 @@ import {
   isFormer,
   learnersOf,
   membersOf,
-  placeOf,
+  shardPositionOf,
   primaryOf,
   roleIn,
   sameMember,
@@ -38,7 +38,7 @@ import { RecordedStore } from './recorded-store.js';
 import { Receiver, type ReceiverConfiguration } from './receiver.js';
 import { TransferPace } from './transfer-pace.js';
 
-export interface GroupRolesParts {
+export interface GroupRolesDeps {
   readonly self: GroupMember;
   readonly k: number;
   readonly m: number;
@@ -73,7 +73,7 @@ export class GroupRoles {
   readonly sums = new KeptSums(() => this.countMemory());
   /** Among the holdings. */
   primaries: readonly Primary[] = [];
-  private readonly parts: GroupRolesParts;
+  private readonly deps: GroupRolesDeps;
   private group: Group;
   /** By data position. Only read by others. */
   readonly holdings: (Holding | undefined)[];
@@ -90,11 +90,11 @@ export class GroupRoles {
   /** Position that this node holds, or learns for. */
   private readonly place: number;
 
-  constructor({ inherited, ...parts }: GroupRolesParts, group: Group) {
+  constructor({ inherited, ...parts }: GroupRolesDeps, group: Group) {
     const { self, k, m, codec, memory } = parts;
-    const place = placeOf(group, self.nodeId);
+    const place = shardPositionOf(group, self.nodeId);
     const layout = parts.layout ?? STANDARD_LAYOUT;
-    this.parts = parts;
+    this.deps = parts;
     this.group = group;
     this.place = place;
     this.parity = place >= k && m > 0 ? new ParityShards(codec, place - k, layout, memory.pool) : undefined;
@@ -137,7 +137,7 @@ export class GroupRoles {
   }
 
   get isInSync(): boolean {
-    return this.group.inSync.some((member) => sameMember(member, this.parts.self));
+    return this.group.inSync.some((member) => sameMember(member, this.deps.self));
   }
 
   /** Memory of what is kept for the next attempt to learn, or for this one, beside parity shards. */
@@ -164,7 +164,7 @@ export class GroupRoles {
   /** The shard of a stripe is wrong: begins it anew with what is here raw. The rest is owed. */
   resetShard(number: number): void {
     this.parity?.reset(number);
-    for (let position = 0; position < this.parts.k; position++) {
+    for (let position = 0; position < this.deps.k; position++) {
       const state = this.state(position);
       if (state !== undefined) this.folds[position]?.refoldRaw(state.store);
     }
@@ -172,10 +172,10 @@ export class GroupRoles {
 
   /** Takes up and lays down what the group's map says by now. */
   take(group: Group): void {
-    const hasBegunAnew = this.beginsAnew(group);
+    const hasRestartedEmpty = this.restartsEmpty(group);
     const hasLost = group.lossGeneration !== this.group.lossGeneration;
-    const { self, k } = this.parts;
-    const place = placeOf(group, self.nodeId);
+    const { self, k } = this.deps;
+    const place = shardPositionOf(group, self.nodeId);
     assert(
       place < 0 || place === this.place,
       'a replica has one place in its group: whoever gets another one begins with another replica',
@@ -185,9 +185,9 @@ export class GroupRoles {
     const joinIndex = group.joining.find((member) => sameMember(member, self))?.joinIndex ?? 0;
     const isOutOrAnew =
       !this.isInSync && !this.hasDeparted && (joinIndex === 0 || joinIndex !== this.attempt || hasLost);
-    if (hasBegunAnew || isOutOrAnew) this.layDown();
+    if (hasRestartedEmpty || isOutOrAnew) this.layDown();
     // It belongs to what was lost, in whatever role, or will never be of use again.
-    const isKeptOver = hasBegunAnew || (hasLost && !this.isInSync) || place < 0;
+    const isKeptOver = hasRestartedEmpty || (hasLost && !this.isInSync) || place < 0;
     if (isKeptOver) this.giveUpKept();
     if (joinIndex > 0 && joinIndex !== this.attempt) this.reusableShards?.begin();
     this.attempt = joinIndex;
@@ -195,7 +195,7 @@ export class GroupRoles {
     this.primaries = this.holdings.flatMap((holding) => (holding?.role === 'primary' ? [holding.primary] : []));
     // What was listed has been taken in; the rest is of no use.
     if (this.isInSync) this.candidates.clear();
-    this.parts.port.onRolesChanged();
+    this.deps.port.onRolesChanged();
   }
 
   /** Gives memory back that this node, while it has no part in the group, holds only to be spared a transfer. */
@@ -204,12 +204,12 @@ export class GroupRoles {
   }
 
   /** The process ends, and acknowledges nothing any more: all roles are laid down, and what they had is handed over. */
-  bequeath(): GroupHoldings {
+  exportImages(): GroupHoldings {
     if ([...this.receivers()].some(({ isComplete }) => !isComplete)) this.layDown();
     const partitions = this.holdings.flatMap((_, position) => this.takeOut(position) ?? []);
     this.primaries = [];
     const { id: group, logStarts } = this.group;
-    const lives = partitions.length > 0 ? [this.parts.self.incarnation] : [];
+    const lives = partitions.length > 0 ? [this.deps.self.incarnation] : [];
     const parity = this.parity?.takeOut() ?? { shards: [], owed: [] };
     const { place, hasDeparted, candidates: kept } = this;
     return { group, place, logStarts, lives, hasDeparted, partitions, parity, kept };
@@ -246,24 +246,24 @@ export class GroupRoles {
 
   /** This node holds no place of the group any more, and nothing of it. */
   close(): void {
-    assert(placeOf(this.group, this.parts.self.nodeId) < 0, 'who has a place in a group has a part in it');
-    this.parts.memory.leave(this);
+    assert(shardPositionOf(this.group, this.deps.self.nodeId) < 0, 'who has a place in a group has a part in it');
+    this.deps.memory.leave(this);
   }
 
   /**
    * Whether a partition that this node may hold something of has begun empty since. Where it lies between the two maps does not matter: a
    * survivor's own partition never begins empty, and no survivor has a parity position of a group in which one does.
    */
-  private beginsAnew(group: Group): boolean {
-    const place = placeOf(group, this.parts.self.nodeId);
+  private restartsEmpty(group: Group): boolean {
+    const place = shardPositionOf(group, this.deps.self.nodeId);
     return group.logStarts.some(
-      (start, position) => start !== this.group.logStarts[position] && (place === position || place >= this.parts.k),
+      (start, position) => start !== this.group.logStarts[position] && (place === position || place >= this.deps.k),
     );
   }
 
   private takeRole(position: number): void {
     const { group } = this;
-    const { self, k } = this.parts;
+    const { self, k } = this.deps;
     const holding = this.holdings[position];
     const role = this.hasDeparted && holding !== undefined ? 'backup' : roleIn(group, k, position, self);
     switch (role) {
@@ -295,12 +295,12 @@ export class GroupRoles {
         state,
         folds: this.folds[position],
         leads: (other) => this.holdings[other]?.role === 'primary',
-        newStore: () => new RecordedStore(state, this.parts),
-        memory: this.parts.memory,
+        newStore: () => new RecordedStore(state, this.deps),
+        memory: this.deps.memory,
         sums: this.sums,
-        pace: this.parts.pace ?? new TransferPace(),
-        journal: this.parts.journal,
-        port: this.parts.port,
+        pace: this.deps.pace ?? new TransferPace(),
+        journal: this.deps.journal,
+        port: this.deps.port,
       },
       this.partitionConfiguration(position),
     );
@@ -319,9 +319,9 @@ export class GroupRoles {
         kept: this.keptAt(position),
         newStore: () => this.newStore(),
         newLog: (index, epoch) => this.newLog(index, epoch),
-        memory: this.parts.memory,
-        journal: this.parts.journal,
-        port: this.parts.port,
+        memory: this.deps.memory,
+        journal: this.deps.journal,
+        port: this.deps.port,
       },
       configuration,
       state,
@@ -331,7 +331,7 @@ export class GroupRoles {
 
   private partitionConfiguration(position: number): PartitionConfiguration {
     const { group } = this;
-    const { self, k } = this.parts;
+    const { self, k } = this.deps;
     return {
       epoch: group.epoch,
       backups: membersOf(group, k, position).filter((member) => !sameMember(member, self)),
@@ -358,7 +358,7 @@ export class GroupRoles {
   private firstState(position: number): PartitionState {
     const image = this.inherited.find((partition) => partition.position === position);
     const state = image === undefined ? this.emptyState(position) : this.stateOf(image);
-    this.parts.journal?.onLog(position, state.log, image !== undefined);
+    this.deps.journal?.onLog(position, state.log, image !== undefined);
     return state;
   }
 
@@ -382,12 +382,12 @@ export class GroupRoles {
   }
 
   private newStore(): PartitionStore {
-    const { memory, hash, layout } = this.parts;
+    const { memory, hash, layout } = this.deps;
     return new PartitionStore(memory.pool, layout ?? STANDARD_LAYOUT, hash);
   }
 
   private newLog(index: number, epoch: number): PartitionLog {
-    const { memory, layout = STANDARD_LAYOUT } = this.parts;
+    const { memory, layout = STANDARD_LAYOUT } = this.deps;
     const costOf = memory.isLimited ? (bytes: Uint8Array): number => costOfEntry(bytes, layout) : undefined;
     return new PartitionLog(index, epoch, costOf, memory.entryBuffers);
   }
@@ -399,7 +399,7 @@ export class GroupRoles {
   /** Every role, and all that is known; bytes are kept. */
   private layDown(): void {
     this.attempt = 0;
-    for (let position = 0; position < this.parts.k; position++) this.drop(position);
+    for (let position = 0; position < this.deps.k; position++) this.drop(position);
     this.parity?.forgetOwed();
   }
 
@@ -412,7 +412,7 @@ export class GroupRoles {
     const holding = this.holdings[position];
     if (holding === undefined) return;
     if (holding.role === 'primary') holding.primary.abandon();
-    this.parts.journal?.onLaidDown();
+    this.deps.journal?.onLaidDown();
     const store = this.state(position)?.store;
     if (store !== undefined) this.keepBytesOf(store);
     this.holdings[position] = undefined;

@@ -30,7 +30,7 @@ export const FRAME_HEAD_BYTES = 12;
 const WORD_BYTES = 4;
 const KINDS = { head: 1, lives: 2, entry: 3, durable: 4, begin: 5, cut: 6, revoke: 7 } as const;
 
-export interface JournalLife {
+export interface JournalIncarnation {
   readonly incarnation: Incarnation;
   /** It has acknowledged nothing that is not flushed. */
   readonly isWhole: boolean;
@@ -38,7 +38,7 @@ export interface JournalLife {
 
 export type JournalRecord =
   | { readonly type: 'head'; readonly m: number; readonly previousBytes: number }
-  | { readonly type: 'lives'; readonly mapIndex: number; readonly lives: readonly JournalLife[] }
+  | { readonly type: 'lives'; readonly mapIndex: number; readonly lives: readonly JournalIncarnation[] }
   | { readonly type: 'entry'; readonly group: number; readonly position: number; readonly entry: LogEntry }
   | { readonly type: 'durable'; readonly group: number; readonly position: number; readonly index: number }
   | { readonly type: 'begin'; readonly head: ImageHead }

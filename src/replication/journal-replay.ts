@@ -13,14 +13,14 @@ import { PartitionStore } from '../store/partition-store.js';
 import { EMPTY_HEADER } from './entry-codec.js';
 import { discard, heldPositions, type ImageHead, nameOf } from './group-image.js';
 import type { ImageMemory, ReadImage } from './image-codec.js';
-import { framesIn, type JournalLife, type JournalRecord, recordsIn } from './journal-codec.js';
+import { framesIn, type JournalIncarnation, type JournalRecord, recordsIn } from './journal-codec.js';
 import type { LogEntry } from './messages.js';
 import { ParityFolds, ParityShards } from './parity-shards.js';
 import { PartitionLog } from './partition-log.js';
 import { applierTo, applyThrough, type EntryApplier, imageOfState, type PartitionState } from './partition-state.js';
 import { SegmentCandidates } from './reusable-segments.js';
 
-export interface ReplayParts extends ImageMemory {
+export interface ReplayDeps extends ImageMemory {
   codecOf(k: number, m: number): ErasureCodec;
 }
 
@@ -28,7 +28,7 @@ export interface ReplayParts extends ImageMemory {
 export interface ReadJournal {
   /** Lengths by number, ascending, without torn ends. */
   readonly files: ReadonlyMap<number, number>;
-  readonly lives: readonly JournalLife[];
+  readonly lives: readonly JournalIncarnation[];
   /** Earlier maps may name others. */
   readonly mapIndex: number;
   /** By group that it speaks for: the first file that this takes. */
@@ -41,19 +41,19 @@ const RECORDS_A_STEP = 64;
 export class JournalReplay {
   /** Files of which something is missing that was flushed. */
   readonly damagedFiles: number[] = [];
-  private readonly parts: ReplayParts;
+  private readonly deps: ReplayDeps;
   /** By group, until the journal names them. */
   private readonly images: Map<number, ReadImage>;
   private readonly groups = new Map<number, ReplayedGroup>();
   private readonly firstFiles = new Map<number, number>();
   private readonly files = new Map<number, number>();
-  private lives: readonly JournalLife[] = [];
+  private lives: readonly JournalIncarnation[] = [];
   private mapIndex = 0;
   private m = 0;
 
   /** Takes the images over. */
-  constructor(images: readonly ReadImage[], parts: ReplayParts) {
-    this.parts = parts;
+  constructor(images: readonly ReadImage[], deps: ReplayDeps) {
+    this.deps = deps;
     this.images = new Map(images.map((image) => [image.group, image]));
   }
 
@@ -88,7 +88,7 @@ export class JournalReplay {
       // One that the journal has not named is of a stop, or of a life that has ended since.
       const [used, unused] = other === undefined || firstFiles.has(group) ? [image, other] : [other, image];
       images.set(group, used);
-      if (unused !== undefined) discard(unused, this.parts.pool);
+      if (unused !== undefined) discard(unused, this.deps.pool);
     }
     return {
       images: [...images.values()],
@@ -138,13 +138,13 @@ export class JournalReplay {
 
   private begin(file: number, image: ReadImage): void {
     const before = this.groups.get(image.group);
-    if (before !== undefined) discard(before.finish(undefined), this.parts.pool);
-    this.groups.set(image.group, new ReplayedGroup(image, this.m, this.parts));
+    if (before !== undefined) discard(before.finish(undefined), this.deps.pool);
+    this.groups.set(image.group, new ReplayedGroup(image, this.m, this.deps));
     this.firstFiles.set(image.group, file);
   }
 
   private emptyImage(head: ImageHead): ReadImage {
-    const { pool, layout } = this.parts;
+    const { pool, layout } = this.deps;
     const hash = new SipKeyHash(seedOfCluster(head.clusterId));
     const partitions = heldPositions(head).map((position) => ({
       position,
@@ -163,11 +163,11 @@ class ReplayedGroup {
   /** By position. */
   private readonly partitions = new Map<number, { readonly state: PartitionState; readonly applier: EntryApplier }>();
 
-  constructor(image: ReadImage, m: number, parts: ReplayParts) {
+  constructor(image: ReadImage, m: number, deps: ReplayDeps) {
     const { place, logStarts } = image;
     const k = logStarts.length;
     this.image = image;
-    this.parity = place < k ? undefined : new ParityShards(parts.codecOf(k, m), place - k, parts.layout, parts.pool);
+    this.parity = place < k ? undefined : new ParityShards(deps.codecOf(k, m), place - k, deps.layout, deps.pool);
     this.parity?.putIn(image.parity);
     for (const { position, store, appliedIndex, appliedEpoch, header, entries } of image.partitions) {
       const log = new PartitionLog(appliedIndex, appliedEpoch);
@@ -196,7 +196,7 @@ class ReplayedGroup {
   }
 
   /** @param lives undefined: the journal does not speak for it */
-  finish(lives: readonly JournalLife[] | undefined): ReadImage {
+  finish(lives: readonly JournalIncarnation[] | undefined): ReadImage {
     const partitions = [...this.partitions].map(([position, { state }]) => imageOfState(position, state));
     const image = { ...this.image, partitions, parity: this.parity?.takeOut() ?? this.image.parity };
     if (lives === undefined) return image;

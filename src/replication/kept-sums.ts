@@ -15,7 +15,7 @@ export class KeptSums {
   /** Only read by others. */
   kept: MemorySums | undefined;
   /** Changes that are under way, one within the other. */
-  private underWay = 0;
+  private inProgress = 0;
 
   constructor(count: () => MemorySums) {
     this.count = count;
@@ -24,7 +24,7 @@ export class KeptSums {
   get now(): MemorySums {
     if (this.kept !== undefined) return this.kept;
     const sums = this.count();
-    if (this.underWay === 0) this.kept = sums;
+    if (this.inProgress === 0) this.kept = sums;
     return sums;
   }
 
@@ -38,12 +38,12 @@ export class KeptSums {
 
   /** Somebody begins to change something. */
   begin(): void {
-    this.underWay++;
+    this.inProgress++;
     this.kept = undefined;
   }
 
   end(): void {
-    this.underWay--;
+    this.inProgress--;
   }
 
   /** Somebody has what he can change something with, in this turn. */

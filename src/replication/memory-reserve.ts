@@ -8,7 +8,7 @@
  * a fold, or a segment that grows, takes for a moment. And regions of the pool, since small blocks do not always fill them.
  */
 import { REGION_BYTES } from '../store/slab-pool.js';
-import type { Places } from '../cluster/places.js';
+import type { ShardCounts } from '../cluster/places.js';
 import type { SegmentLayout } from '../store/layout.js';
 import { segmentCharge } from '../store/segment.js';
 
@@ -35,12 +35,12 @@ export interface NodeShape {
   readonly m: number;
   readonly layout: SegmentLayout;
   /** Left out: those of a node of a new cluster, which holds every position once. */
-  readonly places?: Places;
+  readonly places?: ShardCounts;
 }
 
 type HeldShape = Omit<NodeShape, 'layout'>;
 
-function placesIn({ k, m, places }: HeldShape): Places {
+function placesIn({ k, m, places }: HeldShape): ShardCounts {
   return places ?? { data: k, parity: m };
 }
 
@@ -82,7 +82,7 @@ export function usualGrantBytes(capBytes: number, shape: NodeShape): number {
  * The least cap that leaves something for values, and above which every cap does, in steps of 256 KiB. A smaller one may as well where
  * its segments are smaller; but then a larger one would not, and more memory must never be the mistake.
  */
-export function leastCapBytes(shape: NodeShape): number {
+export function minMemoryLimitBytes(shape: NodeShape): number {
   // Larger caps have larger units until the largest segment is reached; from there on the reserve stays.
   const settledBytes = partitionsHeld(shape) * shape.layout.largestBytes * 64;
   let least = Math.max(CAP_STEP_BYTES, Math.ceil(settledBytes / CAP_STEP_BYTES) * CAP_STEP_BYTES);

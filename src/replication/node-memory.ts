@@ -12,13 +12,13 @@
  */
 import { type BufferPool, withoutRecycling } from '../base/buffer-pool.js';
 import { LIMITS } from '../base/limits.js';
-import type { Places } from '../cluster/places.js';
+import type { ShardCounts } from '../cluster/places.js';
 import type { SlabPool } from '../store/slab-pool.js';
 import { type MemoryRules } from '../store/reclaim/memory-cap.js';
 import type { KeptSums } from './kept-sums.js';
 import {
   isEnough,
-  leastCapBytes,
+  minMemoryLimitBytes,
   mostPlaces,
   partitionsHeld,
   reserveBytes,
@@ -67,7 +67,7 @@ function shareOf({ maxBytes }: MemoryRules, shape: NodeShape): Share {
     slackBytes: isLimited ? slackBytes(maxBytes, shape) : 0,
     usualGrantBytes: usualGrantBytes(maxBytes, shape),
     mostPlaces: mostPlaces(maxBytes, shape),
-    wantedCapBytes: isLimited && !isEnough(maxBytes, shape) ? leastCapBytes(shape) : 0,
+    wantedCapBytes: isLimited && !isEnough(maxBytes, shape) ? minMemoryLimitBytes(shape) : 0,
   };
 }
 
@@ -99,7 +99,7 @@ export class NodeMemory {
   }
 
   /** The node holds these places from now on. */
-  onPlaces(places: Places): void {
+  onPlaces(places: ShardCounts): void {
     const { data, parity } = this.shape.places ?? {};
     if (places.data === data && places.parity === parity) return;
     this.shape = { ...this.shape, places };
@@ -270,12 +270,12 @@ export class NodeMemory {
   }
 
   /** Raw bytes that are a cache: whether so many fit, and nobody would have to make room for values because of them. */
-  hasRoomToSpare(bytes: number): boolean {
+  hasSpareMemory(bytes: number): boolean {
     return this.spareBytes - bytes >= this.slackBytes;
   }
 
   /** A segment of a transfer, or the buffers of a rebuild: whether so many bytes fit beside all promises. */
-  hasRoom(bytes: number): boolean {
+  hasSpace(bytes: number): boolean {
     return this.spareBytes >= bytes;
   }
 

@@ -89,7 +89,9 @@ export class AppendSender {
   }
 
   private knowsAll(peer: PeerProgress, commitIndex: number): boolean {
-    return peer.toldCommit >= commitIndex && (!peer.hasJournal || peer.toldDurable >= this.state.log.durableIndex);
+    return (
+      peer.reportedCommit >= commitIndex && (!peer.hasJournal || peer.reportedDurable >= this.state.log.durableIndex)
+    );
   }
 
   private isProbeDue(peer: PeerProgress, nowMs: number): boolean {
@@ -106,7 +108,7 @@ export class AppendSender {
   ): void {
     const { joinIndex, askedBytes } = peer;
     const prevEpoch = prevIndex === 0 ? 0 : (this.state.log.epochAt(prevIndex) ?? 0);
-    if (peer.hasJournal) peer.toldDurable = this.state.log.durableIndex;
+    if (peer.hasJournal) peer.reportedDurable = this.state.log.durableIndex;
     this.port.send(peer.member.nodeId, {
       type: 'append',
       group: this.name.group,
@@ -118,7 +120,7 @@ export class AppendSender {
       commitIndex,
       entries,
       askedBytes,
-      durableIndex: peer.hasJournal ? peer.toldDurable : undefined,
+      durableIndex: peer.hasJournal ? peer.reportedDurable : undefined,
     });
     peer.onSent(prevIndex + entries.length, commitIndex, nowMs);
   }
@@ -150,13 +152,13 @@ export class PeerProgress {
   hasJournal = false;
   /** In this epoch it has said that its journal has the entries up to here; without one, `matched`: its disk promises nothing. */
   flushed = 0;
-  toldDurable = 0;
+  reportedDurable = 0;
   /** Entries below have been sent over the connection that stands. */
   next: number;
   /** Whether an Append has to go out even if it is empty: to open the epoch, to tell the commit index, to be answered. */
   owesAppend = true;
   /** The last commit index that it was told. */
-  toldCommit = 0;
+  reportedCommit = 0;
   lastSentMs = -Infinity;
   /** When the oldest Append that is not acknowledged was sent; undefined: all are. */
   unacknowledgedSinceMs: number | undefined;
@@ -220,7 +222,7 @@ export class PeerProgress {
   /** An Append ending at `lastIndex` has been sent. */
   onSent(lastIndex: number, commitIndex: number, nowMs: number): void {
     this.next = lastIndex + 1;
-    this.toldCommit = Math.max(this.toldCommit, commitIndex);
+    this.reportedCommit = Math.max(this.reportedCommit, commitIndex);
     this.owesAppend = false;
     this.askedBytes = 0;
     this.lastSentMs = nowMs;

@@ -26,7 +26,7 @@ const PLENTY_UNITS = 4;
 /** With more than this part of the cap in use, what is dead is cleaned at once. */
 const AMPLE_SHARE = 0.5;
 
-export interface PrimaryMemoryParts {
+export interface PrimaryMemoryDeps {
   readonly memory: NodeMemory;
   readonly state: PartitionState;
   readonly releases: ReleaseQueue;
@@ -43,18 +43,18 @@ export interface PrimaryMemoryParts {
 }
 
 export class PrimaryMemory implements SharedMemory {
-  private readonly parts: PrimaryMemoryParts;
+  private readonly deps: PrimaryMemoryDeps;
   private denied = 0;
   /** Whether making room for members that are full has been of any use, last time. */
   private canHelp = true;
 
-  constructor(parts: PrimaryMemoryParts) {
-    this.parts = parts;
+  constructor(deps: PrimaryMemoryDeps) {
+    this.deps = deps;
   }
 
   /** What a change may cost now. Infinity where nobody has a cap. */
   get allowanceBytes(): number {
-    const { memory, state, peers, recorder } = this.parts;
+    const { memory, state, peers, recorder } = this.deps;
     let bytes = memory.freeBytes;
     const { log } = state;
     const openCostBytes = recorder()?.costBytes ?? 0;
@@ -64,7 +64,7 @@ export class PrimaryMemory implements SharedMemory {
 
   /** Of the member that is worst off. */
   get pressure(): Pressure {
-    const { memory, peers } = this.parts;
+    const { memory, peers } = this.deps;
     let worst = PRESSURES.indexOf(memory.pressure);
     for (const { pressure } of peers()) {
       const isHelped = pressure === 'full' && memory.rules.policy !== 'noeviction' && this.canHelp;
@@ -75,11 +75,11 @@ export class PrimaryMemory implements SharedMemory {
 
   /** As this node's, which stands for that of all members. */
   get consumerReserveBytes(): number {
-    return this.parts.memory.consumerReserveBytes;
+    return this.deps.memory.consumerReserveBytes;
   }
 
   /** Whether values may grow by a change that costs so much. */
-  hasRoomFor(bytes: number): boolean {
+  hasSpaceFor(bytes: number): boolean {
     return bytes <= this.allowanceBytes && this.pressure === 'none';
   }
 
@@ -94,7 +94,7 @@ export class PrimaryMemory implements SharedMemory {
   }
 
   private mayHelp(hasNeed: (peer: PeerProgress) => boolean): boolean {
-    const { memory, peers } = this.parts;
+    const { memory, peers } = this.deps;
     if (memory.rules.policy === 'noeviction') return false;
     for (const peer of peers()) if (hasNeed(peer)) return true;
     return false;
@@ -107,7 +107,7 @@ export class PrimaryMemory implements SharedMemory {
 
   /** Every member has been heard since `sinceMs`. */
   isKnownSince(sinceMs: number): boolean {
-    for (const peer of this.parts.peers()) if (peer.heardAtMs < sinceMs) return false;
+    for (const peer of this.deps.peers()) if (peer.heardAtMs < sinceMs) return false;
     return true;
   }
 
@@ -116,7 +116,7 @@ export class PrimaryMemory implements SharedMemory {
    * a refusal rests on news of every member. Whether there was any to ask.
    */
   ask(bytes: number, nowMs: number): boolean {
-    const { memory, peers } = this.parts;
+    const { memory, peers } = this.deps;
     if (memory.freeBytes < bytes) memory.want(bytes);
     let hasAsked = false;
     for (const peer of peers()) {
@@ -131,7 +131,7 @@ export class PrimaryMemory implements SharedMemory {
 
   /** What has been set off and will free memory, or at least has to be over before more is set off. */
   get isReleasing(): boolean {
-    const { releases, memory } = this.parts;
+    const { releases, memory } = this.deps;
     // Each has its bytes in the log of every member until it is applied.
     if (memory.isLimited && this.hasPlenty) return releases.bytes >= (memory.unitBytes * PLENTY_UNITS) / 2;
     return !releases.isEmpty || (!this.hasPlenty && this.unappliedBytes >= memory.unitBytes * PACE_SHARE);
@@ -139,12 +139,12 @@ export class PrimaryMemory implements SharedMemory {
 
   /** Bytes of segments that come free here when all members have applied what they are told. */
   get releasingBytes(): number {
-    return this.parts.releases.bytes;
+    return this.deps.releases.bytes;
   }
 
   /** So much of what only frees memory is under way that no more should be added. */
   get isBehind(): boolean {
-    const { memory } = this.parts;
+    const { memory } = this.deps;
     return memory.isLimited && this.allowanceBytes <= 0 && this.unappliedBytes >= memory.unitBytes;
   }
 
@@ -160,16 +160,16 @@ export class PrimaryMemory implements SharedMemory {
   }
 
   get isAmple(): boolean {
-    const { memory } = this.parts;
+    const { memory } = this.deps;
     return this.hasPlenty && (!memory.isLimited || memory.heldBytes <= memory.rules.maxBytes * AMPLE_SHARE);
   }
 
   get mayClean(): boolean {
-    return this.hasPlenty || this.unappliedBytes < this.parts.memory.unitBytes * PACE_SHARE;
+    return this.hasPlenty || this.unappliedBytes < this.deps.memory.unitBytes * PACE_SHARE;
   }
 
   mayOpenForMoves(sizeBytes: number): boolean {
-    const { memory, releases } = this.parts;
+    const { memory, releases } = this.deps;
     const charge = segmentCharge(sizeBytes);
     this.denied = 0;
     if (this.allowanceBytes >= charge + PLENTY_UNITS * memory.unitBytes) return true;
@@ -181,21 +181,21 @@ export class PrimaryMemory implements SharedMemory {
 
   /** A data holder has the bytes themselves; a stand-in has a part in a shard, which stays while anybody else's segment is in it. */
   frees(number: number): boolean {
-    const { folds, leads } = this.parts;
+    const { folds, leads } = this.deps;
     return folds === undefined || folds.holdsOnly(number, leads);
   }
 
   isShared(number: number): boolean {
-    return this.parts.folds?.hasShard(number) === true;
+    return this.deps.folds?.hasShard(number) === true;
   }
 
   private get hasPlenty(): boolean {
-    const { memory } = this.parts;
+    const { memory } = this.deps;
     return !memory.isLimited || this.allowanceBytes >= PLENTY_UNITS * memory.unitBytes;
   }
 
   private get unappliedBytes(): number {
-    const { state, appliedEverywhere, recorder } = this.parts;
+    const { state, appliedEverywhere, recorder } = this.deps;
     return state.log.bytesBetween(appliedEverywhere(), state.log.lastIndex) + (recorder()?.openBytes ?? 0);
   }
 }

@@ -53,7 +53,7 @@ export interface PartitionConfiguration {
   readonly hasFormerMembers?: boolean;
 }
 
-export interface PrimaryParts {
+export interface PrimaryDeps {
   readonly name: PartitionName;
   readonly state: PartitionState;
   /** At a parity position: an acting primary folds what is committed like every other parity holder. */
@@ -74,7 +74,7 @@ export interface PrimaryParts {
 export class Primary {
   /** Of the configuration. Only read by others. */
   epoch: number;
-  private readonly parts: PrimaryParts;
+  private readonly deps: PrimaryDeps;
   private configuration: PartitionConfiguration;
   private backups: readonly PeerProgress[] = [];
   private readonly learners: Learners;
@@ -89,9 +89,9 @@ export class Primary {
   /** Answers nothing in epochs up to this one. */
   private letGoEpoch = 0;
 
-  constructor(parts: PrimaryParts, configuration: PartitionConfiguration) {
-    const { state, name, folds, leads, pace, port } = parts;
-    this.parts = parts;
+  constructor(deps: PrimaryDeps, configuration: PartitionConfiguration) {
+    const { state, name, folds, leads, pace, port } = deps;
+    this.deps = deps;
     this.configuration = configuration;
     this.epoch = configuration.epoch;
     this.inheritedIndex = state.log.lastIndex;
@@ -99,7 +99,7 @@ export class Primary {
     this.sender = new AppendSender(name, state, this.learners, port);
     this.releases = new ReleaseQueue(state.store);
     this.memory = new PrimaryMemory({
-      memory: parts.memory,
+      memory: deps.memory,
       state,
       releases: this.releases,
       peers: () => this.peers(),
@@ -114,23 +114,23 @@ export class Primary {
   /** The newest state; changed inside `change` only. */
   get store(): SegmentStore {
     if (this.newest === undefined) assert(false, 'a primary that has not taken over answers nothing');
-    this.parts.sums.forget();
+    this.deps.sums.forget();
     return this.newest.segments;
   }
 
   /** Of the newest entry, the one included that still takes changes. */
   get lastIndex(): number {
     const isOpen = this.newest !== undefined && this.newest.recorder.openBytes > 0;
-    return this.parts.state.log.lastIndex + (isOpen ? 1 : 0);
+    return this.deps.state.log.lastIndex + (isOpen ? 1 : 0);
   }
 
   get commitIndex(): number {
-    return this.parts.state.appliedIndex;
+    return this.deps.state.appliedIndex;
   }
 
   /** No power cut undoes the entries up to here, where there are journals; else the commit index. */
   get durableIndex(): number {
-    return this.parts.state.log.durableIndex;
+    return this.deps.state.log.durableIndex;
   }
 
   /** It has taken over and has not let go. Its answers need a lease all the same. */
@@ -161,19 +161,19 @@ export class Primary {
 
   /** So much is uncommitted, or the log is so near the end of its indexes, that no writes should be taken now. */
   get isFull(): boolean {
-    const { log } = this.parts.state;
+    const { log } = this.deps.state;
     return (
       log.bytesBetween(this.commitIndex, log.lastIndex) >= LIMITS.maxPartitionUncommittedBytes ||
       log.lastIndex + LIMITS.maxEntriesPerChange >= this.configuration.versionFloor ||
       log.lastIndex - log.durableIndex >= UNDONE_VERSIONS / 2 ||
-      this.parts.journal?.restsSinceMs !== undefined ||
+      this.deps.journal?.restsSinceMs !== undefined ||
       this.memory.isBehind
     );
   }
 
   /** Memory that may still be needed to apply what was inherited. */
   get promisedBytes(): number {
-    return this.newest === undefined ? unappliedCost(this.parts.state) : 0;
+    return this.newest === undefined ? unappliedCost(this.deps.state) : 0;
   }
 
   /** Bytes of segments that are cut for learners and not sent. */
@@ -195,7 +195,7 @@ export class Primary {
     const piecesBefore = recorder.pieceCount;
     let hasChanged: boolean;
     let result: Result;
-    this.parts.sums.begin();
+    this.deps.sums.begin();
     try {
       result = isOneStep ? newest.inOneStep(work) : work();
     } finally {
@@ -206,7 +206,7 @@ export class Primary {
         this.releases.add(this.lastIndex, recorder.takeReleased());
         if (this.isAlone || recorder.openBytes >= FULL_ENTRY_BYTES) this.closeEntry();
       }
-      this.parts.sums.end();
+      this.deps.sums.end();
     }
     return { result, index: hasChanged ? this.lastIndex : 0 };
   }
@@ -218,30 +218,30 @@ export class Primary {
   endAllKeys(): { readonly removed: number; readonly index: number } {
     assert(this.serving && this.newest !== undefined, 'only a primary that serves changes its partition');
     const { newest } = this;
-    this.parts.sums.begin();
+    this.deps.sums.begin();
     this.append(newest.recorder.takeEntry());
-    const index = this.parts.state.log.lastIndex + 1;
+    const index = this.deps.state.log.lastIndex + 1;
     const removed = newest.segments.flush(this.versionAt(index));
     this.append([encodeHeader(newest.header())]);
     this.changes.addAll(index);
     this.maybeCommit();
-    this.parts.sums.end();
+    this.deps.sums.end();
     return { removed, index };
   }
 
   /** Appends an entry that is only a header, so that the next primary learns the store's time and clock offset (I34). */
   logTime(): void {
     assert(this.serving && this.newest !== undefined, 'only a primary that serves changes its partition');
-    this.parts.sums.begin();
+    this.deps.sums.begin();
     this.append(this.newest.recorder.takeEntry());
     this.append([encodeHeader(this.newest.header())]);
     this.maybeCommit();
-    this.parts.sums.end();
+    this.deps.sums.end();
   }
 
   /** The version that a new value of the key with this tag takes: the index of its entry, which has no other value of that key. */
   nextVersion(tag: number): number {
-    const { log } = this.parts.state;
+    const { log } = this.deps.state;
     const recorder = this.newest?.recorder;
     if (recorder === undefined) return this.versionAt(log.lastIndex + 1);
     if (this.changes.indexOf(tag) > log.lastIndex + recorder.pieceCount) recorder.cut();
@@ -254,7 +254,7 @@ export class Primary {
   }
 
   private append(entries: readonly Uint8Array[]): void {
-    const { log } = this.parts.state;
+    const { log } = this.deps.state;
     for (const bytes of entries) log.append([{ index: log.lastIndex + 1, epoch: this.epoch, bytes }]);
   }
 
@@ -299,7 +299,7 @@ export class Primary {
 
   /** The office ends: takes back what is in the store and not committed, so that the store is the state at the commit index. */
   resign(): void {
-    const { store } = this.parts.state;
+    const { store } = this.deps.state;
     this.learners.close();
     if (this.newest !== undefined) this.append(this.newest.recorder.takeEntry());
     this.newest?.takeBack();
@@ -321,11 +321,11 @@ export class Primary {
     if (peer === undefined || reply.epoch !== this.epoch) return;
     switch (reply.status) {
       case 'matched':
-        if (reply.appliedIndex > this.parts.state.log.lastIndex) return this.parts.port.onLacksCommitted();
-        if (reply.index > this.parts.state.log.lastIndex) return; // of a log that this one has replaced
+        if (reply.appliedIndex > this.deps.state.log.lastIndex) return this.deps.port.onLacksCommitted();
+        if (reply.index > this.deps.state.log.lastIndex) return; // of a log that this one has replaced
         peer.applied = Math.max(peer.applied, reply.appliedIndex);
         peer.onMatched(reply.index, nowMs, reply.flushedIndex);
-        peer.onGranted(this.parts.state.log, reply.index, reply.freeBytes);
+        peer.onGranted(this.deps.state.log, reply.index, reply.freeBytes);
         peer.pressure = reply.pressure;
         peer.heardAtMs = nowMs;
         this.maybeCommit();
@@ -362,7 +362,7 @@ export class Primary {
   /** Sends what there is to send. */
   flush(nowMs: number): void {
     const { newest, learners, sender } = this;
-    const { memory, state } = this.parts;
+    const { memory, state } = this.deps;
     if (newest !== undefined && newest.recorder.openBytes > 0) this.closeEntry();
     const isHurried = state.log.journal === undefined || !this.releases.isEmpty;
     for (const peer of this.backups) sender.sendTo(peer, this.epoch, nowMs, isHurried);
@@ -376,7 +376,7 @@ export class Primary {
   // ------------------------------------------------------------------ what the leader of the map is told
 
   declarations(): readonly Declaration[] {
-    const { name } = this.parts;
+    const { name } = this.deps;
     return this.learners
       .declared()
       .map(({ member, joinIndex }) => ({ ...name, epoch: this.epoch, learner: member, joinIndex }));
@@ -424,7 +424,7 @@ export class Primary {
   private maybeCommit(): void {
     if (!this.allPromised) return;
     const { learners } = this;
-    const { log } = this.parts.state;
+    const { log } = this.deps.state;
     const hasLearners = !learners.isEmpty;
     let index = Math.min(log.vouchedIndex, hasLearners ? learners.countedIndex() : Infinity);
     let flushed = Math.min(log.journal?.flushedIndex ?? Infinity, hasLearners ? learners.flushedIndex() : Infinity);
@@ -446,7 +446,7 @@ export class Primary {
   }
 
   private commitThrough(index: number): void {
-    const { state, folds, name, port } = this.parts;
+    const { state, folds, name, port } = this.deps;
     if (this.newest === undefined) applyThrough(state, index, applierTo(state.store, folds, new Set()));
     else {
       while (state.appliedIndex < index) {
@@ -459,12 +459,12 @@ export class Primary {
   }
 
   private maybeTakeOver(): void {
-    const { newStore, port } = this.parts;
+    const { newStore, port } = this.deps;
     if (this.newest !== undefined || this.commitIndex < this.inheritedIndex) return;
     this.newest = newStore();
     this.newest.segments.cap.share(this.memory);
     // What its predecessor began to write and never finished.
-    if (this.parts.state.store.headless.count > 0) this.change(() => this.store.dropHeadless());
+    if (this.deps.state.store.headless.count > 0) this.change(() => this.store.dropHeadless());
     port.onRolesChanged();
   }
 

@@ -33,7 +33,7 @@ import type { NodeMemory, Pressure } from './node-memory.js';
 import type { PartitionLog } from './partition-log.js';
 import { applierTo, applyThrough, type EntryApplier, type PartitionState, unappliedCost } from './partition-state.js';
 
-export interface ReceiverParts {
+export interface ReceiverDeps {
   readonly name: PartitionName;
   /** At a parity position. */
   readonly folds: ParityFolds | undefined;
@@ -67,7 +67,7 @@ export interface ReceiverConfiguration {
 type ReceiverPhase = 'following' | 'waiting' | 'promised' | 'undecided' | 'taking' | 'broken' | 'short';
 
 export class Receiver {
-  private readonly parts: ReceiverParts;
+  private readonly deps: ReceiverDeps;
   private configuration: ReceiverConfiguration;
   private phase: ReceiverPhase;
   /** Undefined: a learner whose stream has not begun. */
@@ -79,34 +79,34 @@ export class Receiver {
   /** What the primary was answered to the list; undefined once it is known to have heard it. */
   private keptNumbers: readonly number[] | undefined;
   /** The largest commit index that was told while nothing was applied. */
-  private toldCommit = 0;
+  private reportedCommit = 0;
   private readonly grant: MemoryGrant;
   /** How far the primary's last Append in this configuration has matched; -1: none has. */
   private matched = -1;
   /** What the journal had when that Append was last acknowledged as a whole; -1: it has not been. */
-  private toldFlushed = -1;
+  private reportedFlushed = -1;
   /** Memory that it has asked for, and had no answer yet. */
   private askedBytes = 0;
   /** The answer that would make this learner complete, while its disk lacks what it has. */
   private withheld: { readonly to: NodeId; readonly answer: TransferTaken } | undefined;
 
   /** @param state of a backup. A learner begins with none. */
-  constructor(parts: ReceiverParts, configuration: ReceiverConfiguration, state: PartitionState | undefined) {
+  constructor(deps: ReceiverDeps, configuration: ReceiverConfiguration, state: PartitionState | undefined) {
     assert(
       (state === undefined) === configuration.joinIndex > 0,
       'a learner begins with nothing, a backup with its state',
     );
-    this.parts = parts;
+    this.deps = deps;
     this.configuration = configuration;
     this.current = state;
     this.phase = state === undefined ? 'waiting' : 'following';
-    this.grant = new MemoryGrant(parts.memory);
+    this.grant = new MemoryGrant(deps.memory);
   }
 
   /** Memory that may still be needed: for entries that the primary may send without asking, and to apply those that are here. */
   get promisedBytes(): number {
     const { current } = this;
-    if (current === undefined || !this.parts.memory.isLimited) return 0;
+    if (current === undefined || !this.deps.memory.isLimited) return 0;
     return this.grant.outstanding(current.log) + unappliedCost(current);
   }
 
@@ -184,7 +184,7 @@ export class Receiver {
     if (!isMatched(current, append)) {
       if (this.joinIndex > 0) this.breakOff();
       else if (Math.min(append.prevIndex, append.commitIndex) > current.log.lastIndex)
-        this.parts.port.onLacksCommitted();
+        this.deps.port.onLacksCommitted();
       this.reply(from, append, 'gap', current.appliedIndex);
       return;
     }
@@ -197,7 +197,7 @@ export class Receiver {
     const durableIndex = append.durableIndex ?? (log.journal?.isTold === false ? append.commitIndex : 0);
     log.durableIndex = Math.max(log.durableIndex, Math.min(durableIndex, matched));
     this.matched = matched;
-    this.toldFlushed = -1;
+    this.reportedFlushed = -1;
     this.askedBytes = Math.max(this.askedBytes, append.askedBytes);
     if (log.vouchedIndex >= matched) this.acknowledge(from, matched);
   }
@@ -207,28 +207,28 @@ export class Receiver {
     const { current, withheld, matched } = this;
     const { primary } = this.configuration;
     if (current === undefined || primary === undefined || this.isBroken) return;
-    const isNews = matched >= 0 && this.toldFlushed !== current.log.journal?.flushedIndex;
+    const isNews = matched >= 0 && this.reportedFlushed !== current.log.journal?.flushedIndex;
     if (isNews) this.acknowledge(primary, Math.min(matched, current.log.vouchedIndex));
-    if (withheld === undefined || this.parts.journal?.mayComplete === false) return;
+    if (withheld === undefined || this.deps.journal?.mayComplete === false) return;
     this.withheld = undefined;
-    this.parts.port.send(withheld.to, withheld.answer);
+    this.deps.port.send(withheld.to, withheld.answer);
   }
 
   onTransferBegin(from: GroupMember, begin: TransferBegin): void {
     if (!this.isMyStream(from, begin.joinIndex)) return;
     if (this.current !== undefined) return this.breakOff();
-    const store = this.parts.newStore();
+    const store = this.deps.newStore();
     if (!store.beginTransfer(begin)) return this.breakOff();
-    const log = this.parts.newLog(begin.index, begin.indexEpoch);
+    const log = this.deps.newLog(begin.index, begin.indexEpoch);
     this.current = { store, log, appliedIndex: begin.index, header: decodeHeader(begin.header) };
     for (const { number } of begin.sealed) this.awaited.add(number);
     this.phase = 'undecided';
-    this.parts.kept.onList(begin.sealed, (numbers) => this.onDecided(from, numbers));
+    this.deps.kept.onList(begin.sealed, (numbers) => this.onDecided(from, numbers));
   }
 
   onTransferSegment(from: GroupMember, { joinIndex, index, image }: TransferSegment): void {
     if (!this.isMyStream(from, joinIndex)) return;
-    const { folds } = this.parts;
+    const { folds } = this.deps;
     this.takeIn(from, joinIndex, index, image.number, segmentCharge(image.bytes.length), (store) =>
       folds === undefined ? store.restoreSegment(image) : folds.takeIn(store, image),
     );
@@ -237,7 +237,7 @@ export class Receiver {
   onTransferFacts(from: GroupMember, message: TransferFacts): void {
     const { joinIndex, index, facts } = message;
     if (!this.isMyStream(from, joinIndex)) return;
-    this.takeIn(from, joinIndex, index, facts.number, 0, (store) => this.parts.kept.restore(store, message));
+    this.takeIn(from, joinIndex, index, facts.number, 0, (store) => this.deps.kept.restore(store, message));
   }
 
   onTransferVerify(from: GroupMember, { joinIndex, index }: TransferVerify): void {
@@ -250,8 +250,8 @@ export class Receiver {
     if (this.keptNumbers !== undefined) this.sendKept(from, this.keptNumbers);
     const answer = this.taken({ joinIndex, number: 0, index });
     this.withheld =
-      this.isComplete && this.parts.journal?.mayComplete === false ? { to: from.nodeId, answer } : undefined;
-    if (this.withheld === undefined) this.parts.port.send(from.nodeId, answer);
+      this.isComplete && this.deps.journal?.mayComplete === false ? { to: from.nodeId, answer } : undefined;
+    if (this.withheld === undefined) this.deps.port.send(from.nodeId, answer);
   }
 
   // ------------------------------------------------------------------ inside
@@ -274,18 +274,18 @@ export class Receiver {
     if (this.phase === 'undecided' || !isInOrder(current, index) || !this.awaited.has(number)) return this.breakOff();
     // The cut is committed: it would not have been sent otherwise.
     this.applyThrough(current, index);
-    const { memory, kept } = this.parts;
+    const { memory, kept } = this.deps;
     // What is only kept for later gives way.
-    if (!memory.hasRoom(bytes)) kept.giveUp();
-    if (!memory.hasRoom(bytes)) return this.breakOff('short');
+    if (!memory.hasSpace(bytes)) kept.giveUp();
+    if (!memory.hasSpace(bytes)) return this.breakOff('short');
     if (!this.awaited.delete(number) || !restore(current.store)) return this.breakOff();
-    this.parts.port.send(from.nodeId, this.taken({ joinIndex, number, index: 0 }));
+    this.deps.port.send(from.nodeId, this.taken({ joinIndex, number, index: 0 }));
   }
 
   /** While nothing is applied the log here grows: not without bound. */
   private hold({ log }: PartitionState, commitIndex: number): void {
-    this.toldCommit = Math.max(this.toldCommit, commitIndex);
-    if (log.bytes > LIMITS.maxUndecidedLogBytes) this.parts.kept.giveUp();
+    this.reportedCommit = Math.max(this.reportedCommit, commitIndex);
+    if (log.bytes > LIMITS.maxUndecidedLogBytes) this.deps.kept.giveUp();
   }
 
   private onDecided(primary: GroupMember, numbers: readonly number[]): void {
@@ -293,12 +293,12 @@ export class Receiver {
     if (this.phase !== 'undecided' || current === undefined) return;
     this.phase = 'taking';
     this.keptNumbers = numbers;
-    this.applyThrough(current, this.toldCommit);
+    this.applyThrough(current, this.reportedCommit);
     this.sendKept(primary, numbers);
   }
 
   private sendKept({ nodeId: to }: GroupMember, numbers: readonly number[]): void {
-    const { name, kept, port } = this.parts;
+    const { name, kept, port } = this.deps;
     const { joinIndex } = this;
     port.send(to, { type: 'transfer-kept', ...name, joinIndex, form: kept.form, numbers });
   }
@@ -310,24 +310,24 @@ export class Receiver {
   }
 
   private applyThrough(state: PartitionState, index: number): void {
-    this.applier ??= applierTo(state.store, this.parts.folds, this.awaited);
+    this.applier ??= applierTo(state.store, this.deps.folds, this.awaited);
     applyThrough(state, index, this.applier);
     state.log.dropThrough(state.appliedIndex);
   }
 
   private taken(taken: Pick<TransferTaken, 'joinIndex' | 'number' | 'index'>): TransferTaken {
     const digest = taken.number === 0 ? this.digest() : 0;
-    return { type: 'transfer-taken', ...this.parts.name, ...taken, digest };
+    return { type: 'transfer-taken', ...this.deps.name, ...taken, digest };
   }
 
   /** Over all sealed segments that are in: with many of them more work than to take one in. */
   private digest(): number {
-    const { folds } = this.parts;
+    const { folds } = this.deps;
     return digestOfListings(folds?.listings() ?? this.current?.store.sealedListings() ?? []);
   }
 
   private acknowledge(primary: GroupMember, index: number): void {
-    if (index === this.matched) this.toldFlushed = this.current?.log.journal?.flushedIndex ?? -1;
+    if (index === this.matched) this.reportedFlushed = this.current?.log.journal?.flushedIndex ?? -1;
     this.reply(primary, this.configuration, 'matched', index);
   }
 
@@ -338,7 +338,7 @@ export class Receiver {
     index: number,
   ): void {
     const { current } = this;
-    const { name, memory, port } = this.parts;
+    const { name, memory, port } = this.deps;
     const appliedIndex = current?.appliedIndex ?? 0;
     const isGranted = status === 'matched' && current !== undefined;
     const freeBytes = isGranted ? this.grant.renew(current.log, index, this.askedBytes) : 0;
@@ -363,7 +363,7 @@ export class Receiver {
 
   /** Of this node's memory, as the primary is to hear of it. */
   private get pressure(): Pressure {
-    const { folds, memory } = this.parts;
+    const { folds, memory } = this.deps;
     const coldestAt = this.current?.store.table.coldest?.rank ?? Infinity;
     return folds === undefined ? memory.pressure : memory.pressureFor(folds.heldBytes, folds.isInHighest, coldestAt);
   }

@@ -192,7 +192,7 @@ export class EntryRecorder implements LocationCommands {
   /** Members get all of it or nothing, as of a transaction. */
   together(bytes: number, work: () => void): void {
     if (this.isWhole) return work();
-    this.makeRoom(bytes);
+    this.makeSpace(bytes);
     this.isWhole = true;
     try {
       work();
@@ -202,7 +202,7 @@ export class EntryRecorder implements LocationCommands {
   }
 
   open(segment: number, head: Head): void {
-    this.makeRoom(0);
+    this.makeSpace(0);
     this.store.open(segment, head);
     this.writer.open(segment, head);
     this.openCost += segmentCharge(this.store.table.layout.sizeBytes(segment));
@@ -212,7 +212,7 @@ export class EntryRecorder implements LocationCommands {
   put(to: Location, tag: number, supersedes: RecordRefs): void {
     const { record } = this;
     this.store.readAt(to, record);
-    this.makeRoom(record.sizeBytes);
+    this.makeSpace(record.sizeBytes);
     const headless = record.kind === RECORD_HEAD ? this.store.headless.list() : [];
     this.store.put(to, tag, supersedes);
     this.adopted.clear();
@@ -226,14 +226,14 @@ export class EntryRecorder implements LocationCommands {
   }
 
   move(to: Location, from: Location, tag: number, sizeBytes: number): void {
-    this.makeRoom(sizeBytes);
+    this.makeSpace(sizeBytes);
     this.store.move(to, from, tag, sizeBytes);
     this.writer.move(to, from, tag, this.bytesAt(to, sizeBytes));
   }
 
   remove(records: RecordRefs, reason: RemoveReason): void {
     if (records.count === 0) return;
-    this.makeRoom(0);
+    this.makeSpace(0);
     const fragmentsOf = this.store.headless.get(records.location(0))?.version ?? 0;
     if (fragmentsOf === 0) this.changedTags.push(this.keyTagOf(records));
     this.store.remove(records);
@@ -241,7 +241,7 @@ export class EntryRecorder implements LocationCommands {
   }
 
   seal(number: number): void {
-    this.makeRoom(0);
+    this.makeSpace(0);
     this.store.seal(number, number);
     const { length, checksum, serial } = this.store.table.get(number);
     this.writer.seal(number, length, checksum, serial);
@@ -249,7 +249,7 @@ export class EntryRecorder implements LocationCommands {
 
   release(number: number): void {
     const segment = this.store.table.get(number);
-    this.makeRoom(segment.length);
+    this.makeSpace(segment.length);
     this.store.beginRelease(number);
     this.releasedNumbers.push(number);
     this.writer.release(number, segment.checksum, segment.bytes.subarray(0, segment.length));
@@ -257,7 +257,7 @@ export class EntryRecorder implements LocationCommands {
 
   lose(number: number, records: RecordRefs): void {
     const { checksum } = this.store.table.get(number);
-    this.makeRoom(records.count * LOST_RECORD_BYTES);
+    this.makeSpace(records.count * LOST_RECORD_BYTES);
     const liveBytes = this.store.beginLoss(number, records);
     this.releasedNumbers.push(number);
     this.writer.lose(number, checksum, liveBytes, records);
@@ -278,7 +278,7 @@ export class EntryRecorder implements LocationCommands {
   }
 
   /** Called before each command: the header of a cut is that of the commands before it. */
-  private makeRoom(recordBytes: number): void {
+  private makeSpace(recordBytes: number): void {
     const mayCut = this.writer.length > 0 && !this.justOpened && !this.isWhole;
     if (mayCut && this.writer.length + recordBytes > this.maxBytes) this.cut();
     this.justOpened = false;

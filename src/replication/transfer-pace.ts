@@ -67,26 +67,26 @@ export class TransferPace {
     const window = this.windows.get(to) ?? new TransferWindow();
     this.windows.set(to, window);
     const buckets = isHolder ? [this.allowed] : [this.allowed, this.left];
-    let underWay = 0;
+    let inProgress = 0;
     return {
       mayCut: (nowMs) =>
         this.mayCutInTurn(nowMs) &&
-        (underWay === 0 || window.hasRoom) &&
+        (inProgress === 0 || window.hasSpace) &&
         buckets.every((bucket) => bucket.hasAny(nowMs)) &&
         this.options.backlogBytes(to) < MAX_BACKLOG_BYTES,
       onCut: (bytes) => {
-        underWay += bytes;
+        inProgress += bytes;
         this.turn.bytes += bytes;
         window.onCut(bytes);
         for (const bucket of buckets) bucket.take(bytes);
       },
       onTaken: (bytes, sentAtMs, nowMs) => {
-        underWay -= bytes;
+        inProgress -= bytes;
         window.onTaken(bytes, sentAtMs, nowMs);
       },
       end: () => {
-        window.onGivenUp(underWay);
-        underWay = 0;
+        window.onGivenUp(inProgress);
+        inProgress = 0;
       },
     };
   }
@@ -211,7 +211,7 @@ const MOST_AT_ONCE = 2;
  */
 export class TransferWindow {
   private windowBytes = FIRST_BYTES;
-  private underWay = 0;
+  private inProgress = 0;
   /** What went out before has been judged by then. */
   private shrunkAtMs = -Infinity;
 
@@ -219,17 +219,17 @@ export class TransferWindow {
     return this.windowBytes;
   }
 
-  get hasRoom(): boolean {
-    return this.underWay < this.windowBytes;
+  get hasSpace(): boolean {
+    return this.inProgress < this.windowBytes;
   }
 
   onCut(bytes: number): void {
-    this.underWay += bytes;
+    this.inProgress += bytes;
   }
 
   /** A segment of `bytes` on the link, which went out at `sentAtMs`, is taken in. */
   onTaken(bytes: number, sentAtMs: number, nowMs: number): void {
-    this.underWay -= bytes;
+    this.inProgress -= bytes;
     const tookMs = nowMs - sentAtMs;
     if (tookMs <= SOON_MS) this.resize(this.windowBytes + bytes);
     else if (tookMs > SLOW_WAY_MS && sentAtMs >= this.shrunkAtMs) {
@@ -240,7 +240,7 @@ export class TransferWindow {
 
   /** So much will not be taken in any more: its stream has ended. */
   onGivenUp(bytes: number): void {
-    this.underWay -= bytes;
+    this.inProgress -= bytes;
   }
 
   private resize(bytes: number): void {

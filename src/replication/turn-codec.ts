@@ -27,7 +27,11 @@ const WITH_DISK = 2;
 const LIMITED = 4;
 
 /** @param joinsPartitions every node of the cluster reads `appends` and `answers` */
-export function writeTurn(writer: ByteWriter, messages: readonly DataMessage[], joinsPartitions: boolean): void {
+export function encodeMessageBatch(
+  writer: ByteWriter,
+  messages: readonly DataMessage[],
+  joinsPartitions: boolean,
+): void {
   writer.varint(messages.length);
   let partsLeft = 0;
   for (let at = 0; at < messages.length; at++) {
@@ -48,7 +52,7 @@ export function writeTurn(writer: ByteWriter, messages: readonly DataMessage[], 
 }
 
 /** Of either form. Byte strings of the messages are views of what `reader` reads from. Throws MalformedBytes. */
-export function readTurn(reader: ByteReader): DataMessage[] {
+export function decodeMessageBatch(reader: ByteReader): DataMessage[] {
   const count = reader.varint();
   const messages: DataMessage[] = [];
   while (messages.length < count) {

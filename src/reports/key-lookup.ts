@@ -3,7 +3,7 @@ import type { RpcServer } from '../actors/rpc-server.js';
 import { presentLine, typedKey } from '../base/bytes.js';
 import { pageIn } from '../store/hashes/hash-answers.js';
 import type { KvRequest } from '../store/requests.js';
-import type { Visitor } from '../service/access.js';
+import type { AuthContext } from '../service/access.js';
 import type { KvAnswer } from '../service/ask.js';
 
 export interface ShownKey {
@@ -44,30 +44,30 @@ export class KeyLookup {
   }
 
   /** Rejects with a DcacheError. @param typed text, or what `presentLine` makes of a key that is none */
-  async find(visitor: Visitor, typed: string): Promise<ShownKey> {
+  async find(authContext: AuthContext, typed: string): Promise<ShownKey> {
     const key = Buffer.from(typedKey(typed));
-    const found = await this.ask(visitor, { type: 'inspect', key });
+    const found = await this.ask(authContext, { type: 'inspect', key });
     const nothing = { key: typed, type: 'none', bytes: 0, ttlMs: null, value: '', fields: [], fieldCount: 0 } as const;
     if (found.type !== 'inspect' || !found.found) return { ...nothing, isWhole: true };
     const { valueBytes: bytes, ttlMs, fieldCount = 0 } = found;
     if (found.fieldCount !== undefined) {
       const hash = { type: 'page', from: 0, limit: SHOWN_FIELDS } as const;
-      const { next, fields: page } = pageIn(valueOf(await this.ask(visitor, { type: 'get', key, hash })));
+      const { next, fields: page } = pageIn(valueOf(await this.ask(authContext, { type: 'get', key, hash })));
       const fields = page.map(({ name, value }) => ({ name: presentLine(name), value: textOf(value) }));
       const isWhole = next === 0 && page.every(({ value }) => value.length <= SHOWN_BYTES);
       return { ...nothing, type: 'hash', bytes, ttlMs, fieldCount, fields, isWhole };
     }
     const range = { first: 0, last: SHOWN_BYTES - 1 };
-    const value = textOf(valueOf(await this.ask(visitor, { type: 'get', key, range })) ?? new Uint8Array(0));
+    const value = textOf(valueOf(await this.ask(authContext, { type: 'get', key, range })) ?? new Uint8Array(0));
     return { ...nothing, type: 'string', bytes, ttlMs, value, isWhole: bytes <= SHOWN_BYTES };
   }
 
   /** Those that he may know of. Rejects with a DcacheError. @param from 0 for the first page */
-  async list(visitor: Visitor, prefix: string, from: number): Promise<ShownKeys> {
+  async list(authContext: AuthContext, prefix: string, from: number): Promise<ShownKeys> {
     const startedAtMs = performance.now();
     let next = from;
     do {
-      const page = await this.service.scanFrom(visitor, next, Buffer.from(typedKey(prefix)), PAGE);
+      const page = await this.service.scanFrom(authContext, next, Buffer.from(typedKey(prefix)), PAGE);
       ({ next } = page);
       const keys = page.entries.map(({ key, ttlMs, isHash }) => ({
         key: presentLine(key),
@@ -79,8 +79,8 @@ export class KeyLookup {
     return { keys: [], next };
   }
 
-  private ask(visitor: Visitor, request: KvRequest): Promise<KvAnswer> {
-    return this.service.execute(visitor, request, TIMEOUT_MS, false);
+  private ask(authContext: AuthContext, request: KvRequest): Promise<KvAnswer> {
+    return this.service.execute(authContext, request, TIMEOUT_MS, false);
   }
 }
 

@@ -1,7 +1,7 @@
 /** A user and a password as HTTP has them, in the header `authorization` (RFC 7617). gRPC has headers, too. */
 import { DcacheError } from '../base/errors.js';
 import { DEFAULT_USER } from '../cluster/users.js';
-import { Visitor, type Access, type Identity } from '../service/access.js';
+import { AuthContext, type Access, type Identity } from '../service/access.js';
 
 export interface BasicCall {
   readonly authorization: string | undefined;
@@ -11,13 +11,16 @@ export interface BasicCall {
 }
 
 /** Throws, or rejects with, NOT_AUTHENTICATED. At once where no password came along. */
-export function visitorWith(access: Access, { authorization, identity, from }: BasicCall): Visitor | Promise<Visitor> {
-  const visitor = new Visitor(access, { identity, from });
-  if (authorization === undefined) return visitor;
+export function authContextWith(
+  access: Access,
+  { authorization, identity, from }: BasicCall,
+): AuthContext | Promise<AuthContext> {
+  const authContext = new AuthContext(access, { identity, from });
+  if (authorization === undefined) return authContext;
   const named = readBasic(authorization);
-  if (named !== undefined) return visitor.logIn(named.name, named.password).then(() => visitor);
+  if (named !== undefined) return authContext.logIn(named.name, named.password).then(() => authContext);
   // While nobody is asked who he is, what he says does not matter.
-  if (access.isOpen) return visitor;
+  if (access.isOpen) return authContext;
   throw new DcacheError('NOT_AUTHENTICATED', 'the header authorization is not Basic, with user:password in base64');
 }
 

@@ -31,7 +31,7 @@ interface Failures {
   lastGuessMs: number;
 }
 
-export interface LoginParts {
+export interface LoginDeps {
   readonly logger: Logger;
   readonly nowMs: () => number;
   readonly pause: (ms: number) => Promise<void>;
@@ -40,20 +40,20 @@ export interface LoginParts {
 }
 
 export class PasswordLogins implements Logins {
-  private readonly parts: LoginParts;
+  private readonly deps: LoginDeps;
   private readonly key = randomBytes(32);
   /** By the keyed hash of name and password: which of the user's passwords it is. */
   private readonly right = new Map<string, string>();
   /** In the same way: the passwords of the user that it is none of. */
   private readonly wrong = new Map<string, string>();
-  private readonly underWay = new Map<string, Promise<string | undefined>>();
+  private readonly inProgress = new Map<string, Promise<string | undefined>>();
   /** By address and name. */
   private readonly failures = new Map<string, Failures>();
   private running = 0;
   private readonly waiting: (() => void)[] = [];
 
-  constructor(parts: LoginParts) {
-    this.parts = parts;
+  constructor(deps: LoginDeps) {
+    this.deps = deps;
   }
 
   check(user: User | undefined, name: string, password: string, from: string): Promise<string | undefined> | string {
@@ -66,15 +66,15 @@ export class PasswordLogins implements Logins {
       this.onWrong(who, false);
       return Promise.resolve(undefined);
     }
-    const begun = this.underWay.get(asked);
+    const begun = this.inProgress.get(asked);
     if (begun !== undefined) return begun;
     const check = this.compare(user, password, who)
       .then((proof) => {
         remember(proof === undefined ? this.wrong : this.right, asked, proof ?? valid);
         return proof;
       })
-      .finally(() => this.underWay.delete(asked));
-    this.underWay.set(asked, check);
+      .finally(() => this.inProgress.delete(asked));
+    this.inProgress.set(asked, check);
     return check;
   }
 
@@ -84,10 +84,10 @@ export class PasswordLogins implements Logins {
 
   private async compare(user: User | undefined, password: string, who: string): Promise<string | undefined> {
     // Also those that pause first.
-    if (this.underWay.size >= MAX_WAITING) {
+    if (this.inProgress.size >= MAX_WAITING) {
       throw new DcacheError('OVERLOADED', 'too many passwords are being checked; come again a little later');
     }
-    await this.parts.pause(this.pauseOf(who));
+    await this.deps.pause(this.pauseOf(who));
     if (this.running >= MAX_CHECKS) await new Promise<void>((resolve) => this.waiting.push(resolve));
     this.running++;
     try {
@@ -107,14 +107,14 @@ export class PasswordLogins implements Logins {
   private pauseOf(who: string): number {
     const failures = this.failures.get(who);
     if (failures === undefined || failures.guesses < FREE_GUESSES) return 0;
-    const sinceMs = this.parts.nowMs() - failures.lastGuessMs;
+    const sinceMs = this.deps.nowMs() - failures.lastGuessMs;
     if (sinceMs > FORGIVEN_MS) this.failures.delete(who);
     const pauseMs = Math.min(FIRST_PAUSE_MS * 2 ** (failures.guesses - FREE_GUESSES), LONGEST_PAUSE_MS);
     return Math.max(0, pauseMs - sinceMs);
   }
 
   private onWrong(who: string, isGuess: boolean): void {
-    const { logger, nowMs, onFailed } = this.parts;
+    const { logger, nowMs, onFailed } = this.deps;
     const failures = this.failures.get(who) ?? { times: 0, guesses: 0, lastGuessMs: 0 };
     const times = failures.times + 1;
     const guess = isGuess ? { guesses: failures.guesses + 1, lastGuessMs: nowMs() } : {};

@@ -10,7 +10,7 @@ import { Certificates, certificatesIn, readCertificates, type CertificateFiles }
 import { readClusterSecret } from './cluster-secret.js';
 import { PLAIN, TlsDialer, withSecret, type Dialer } from './dialer.js';
 import { OPEN_PORT, TlsPortGuard, type PortGuard, type RefusedFor } from './port-guard.js';
-import { ANYBODY, STRANGER, type Identity } from '../service/access.js';
+import { UNRESTRICTED_IDENTITY, UNAUTHENTICATED_IDENTITY, type Identity } from '../service/access.js';
 
 /** Plain data: it travels to the control thread. */
 export interface SecurityOptions {
@@ -49,7 +49,7 @@ export function protectsNodes(options: SecurityOptions | undefined): boolean {
   return options !== undefined && !options.takesPlain;
 }
 
-export interface SecurityParts {
+export interface SecurityDeps {
   readonly logger: Logger;
   /** To be counted. */
   readonly onRefused: (reason: RefusedFor) => void;
@@ -58,8 +58,8 @@ export interface SecurityParts {
 }
 
 /** Throws CONFIG_INVALID when a file cannot be used. @param options undefined where nothing is protected */
-export function protect(options: SecurityOptions | undefined, parts: SecurityParts): Security {
-  return options === undefined ? UNPROTECTED : new NodeSecurity(options, parts);
+export function protect(options: SecurityOptions | undefined, deps: SecurityDeps): Security {
+  return options === undefined ? UNPROTECTED : new NodeSecurity(options, deps);
 }
 
 /** From which version of the cluster on every node can speak TLS (cluster/cluster-version.ts). */
@@ -84,7 +84,7 @@ export class NodeSecurity {
   private readonly ofNodes: Certificates | undefined;
 
   /** Throws CONFIG_INVALID when a file cannot be used. */
-  constructor(options: SecurityOptions, { logger, onRefused, clusterVersion }: SecurityParts) {
+  constructor(options: SecurityOptions, { logger, onRefused, clusterVersion }: SecurityDeps) {
     const { nodes, clients, takesPlain } = options;
     this.options = options;
     this.logger = logger;
@@ -98,13 +98,15 @@ export class NodeSecurity {
 
   /** For a port that only nodes connect to. */
   guardNodes(protocol: PortProtocol): PortGuard {
-    return this.guard(protocol, true, this.options.takesPlain ? ANYBODY : undefined, () => contextOf([this.ofNodes]));
+    return this.guard(protocol, true, this.options.takesPlain ? UNRESTRICTED_IDENTITY : undefined, () =>
+      contextOf([this.ofNodes]),
+    );
   }
 
   /** For a port of clients, on which other nodes forward requests too. */
   guardClients(protocol: PortProtocol): PortGuard {
     const { takesPlain, clients } = this.options;
-    const plain = takesPlain ? ANYBODY : clients === undefined ? STRANGER : undefined;
+    const plain = takesPlain ? UNRESTRICTED_IDENTITY : clients === undefined ? UNAUTHENTICATED_IDENTITY : undefined;
     return this.guard(protocol, false, plain, () => contextOf([this.ofClients, this.ofNodes]));
   }
 

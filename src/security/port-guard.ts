@@ -14,7 +14,7 @@ import {
   type TLSSocket,
 } from 'node:tls';
 import type { Logger } from '../base/log.js';
-import { ANYBODY, STRANGER, type Identity } from '../service/access.js';
+import { UNRESTRICTED_IDENTITY, UNAUTHENTICATED_IDENTITY, type Identity } from '../service/access.js';
 import { whyNotTrusted } from './certificate-flaws.js';
 import { FAST_CURVES } from './dialer.js';
 import { SECRET_NAME } from './cluster-secret.js';
@@ -30,7 +30,7 @@ export interface PortGuard {
 }
 
 export const OPEN_PORT: PortGuard = {
-  watch: (onConnection) => (socket) => onConnection(socket, ANYBODY),
+  watch: (onConnection) => (socket) => onConnection(socket, UNRESTRICTED_IDENTITY),
 };
 
 export interface GuardOptions {
@@ -74,7 +74,7 @@ export class TlsPortGuard implements PortGuard {
   private readonly server: Server;
   private onConnection: OnConnection = (socket) => void socket.destroy();
   /** Told in the log, by reason and host: once, as long as it is remembered. */
-  private readonly told = new Set<string>();
+  private readonly reported = new Set<string>();
 
   constructor(options: GuardOptions) {
     this.options = options;
@@ -152,7 +152,7 @@ export class TlsPortGuard implements PortGuard {
   private identityOf(socket: TLSSocket): Identity | undefined {
     if (this.options.secret !== undefined && socket.isSessionReused()) return NODE;
     const certificate = socket.getPeerCertificate(true);
-    if (Object.keys(certificate).length === 0) return STRANGER;
+    if (Object.keys(certificate).length === 0) return UNAUTHENTICATED_IDENTITY;
     if (!socket.authorized) return undefined;
     const node = this.options.isNodeCertificate(certificate) ? 'proven' : 'no';
     return { node, certificateName: [certificate.subject.CN].flat()[0] };
@@ -162,10 +162,10 @@ export class TlsPortGuard implements PortGuard {
     this.options.onRefused(reason);
     const from = socket.remoteAddress ?? 'an unknown address';
     const key = `${reason} ${from}`;
-    if (this.told.has(key)) return;
-    this.told.add(key);
-    const [oldest] = this.told;
-    if (this.told.size > MAX_TOLD && oldest !== undefined) this.told.delete(oldest);
+    if (this.reported.has(key)) return;
+    this.reported.add(key);
+    const [oldest] = this.reported;
+    if (this.reported.size > MAX_TOLD && oldest !== undefined) this.reported.delete(oldest);
     this.options.logger.warn({ from, reason }, `a connection was refused: ${why}`);
   }
 }

@@ -26,9 +26,9 @@ export interface ExcessConnection {
 }
 
 /** Of a connection that has shown nothing. */
-export const STRANGER: Identity = { node: 'no', certificateName: undefined };
+export const UNAUTHENTICATED_IDENTITY: Identity = { node: 'no', certificateName: undefined };
 /** Where nothing protects the nodes from one another. */
-export const ANYBODY: Identity = { node: 'believed', certificateName: undefined };
+export const UNRESTRICTED_IDENTITY: Identity = { node: 'believed', certificateName: undefined };
 
 /** Tells right passwords from wrong ones (security/logins.ts). */
 export interface Logins {
@@ -113,7 +113,7 @@ export class Access {
   }
 }
 
-export interface VisitorOptions {
+export interface AuthContextOptions {
   readonly identity: Identity;
   /** Address of the other end. */
   readonly from: string;
@@ -130,14 +130,14 @@ interface Login {
   readonly proof: string | undefined;
 }
 
-export class Visitor {
+export class AuthContext {
   /** With the port, if it is known. */
   readonly address: string;
   private readonly access: Access;
-  private readonly options: VisitorOptions;
+  private readonly options: AuthContextOptions;
   private login: Login | undefined;
 
-  constructor(access: Access, options: VisitorOptions) {
+  constructor(access: Access, options: AuthContextOptions) {
     this.access = access;
     this.options = options;
     const { from, port } = options;
@@ -268,7 +268,7 @@ export function usersUnknown(): DcacheError {
 }
 
 /** For what comes from inside of the cluster. */
-export const NODE_VISITOR = new Visitor(new Access(), {
+export const NODE_AUTH_CONTEXT = new AuthContext(new Access(), {
   identity: { node: 'proven', certificateName: undefined },
   from: '',
 });

@@ -21,7 +21,7 @@ type RequestOf<Type extends KvRequest['type']> = Extract<KvRequest, { type: Type
 type Rejected = Extract<ReturnType<typeof added>, { type: 'rejected' }>;
 
 /** @param request for which `isOfVersion2` holds. @param ask takes the old ones. Rejects with a DcacheError. */
-export async function byOldRequests(ask: Ask, request: KvRequest, nowMs: () => number): Promise<KvAnswer> {
+export async function emulateWithOldRequests(ask: Ask, request: KvRequest, nowMs: () => number): Promise<KvAnswer> {
   switch (request.type) {
     case 'get': {
       const answer = await askFor(ask, { type: 'get', key: request.key });

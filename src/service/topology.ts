@@ -62,10 +62,10 @@ export function leaderOfKey({ leader, k, primaries }: Topology, key: Uint8Array)
 }
 
 /** Where requests should go, told to whoever listens each time that it changes. */
-export class TopologyNews {
+export class TopologyUpdates {
   private readonly read: () => Topology;
   private readonly listeners = new Set<() => void>();
-  private told = '';
+  private published = '';
 
   constructor(read: () => Topology) {
     this.read = read;
@@ -82,11 +82,11 @@ export class TopologyNews {
   }
 
   /** What the topology is read from has changed, and it may have as well. */
-  maybeTell(): void {
+  maybePublish(): void {
     const { leader, nodes, k, primaries, lossGenerations, clusterId } = this.read();
-    const told = [clusterId, leader, ...nodes, k, ...primaries, ...lossGenerations].join(' ');
-    if (told === this.told) return;
-    this.told = told;
+    const published = [clusterId, leader, ...nodes, k, ...primaries, ...lossGenerations].join(' ');
+    if (published === this.published) return;
+    this.published = published;
     for (const listener of this.listeners) listener();
   }
 }

@@ -75,7 +75,7 @@ export type MarkedCounts = readonly number[];
 export const NONE_MARKED: MarkedCounts = [];
 
 /** @param change 1 or -1 */
-export function countedAnew(counts: MarkedCounts, key: Uint8Array, change: number): MarkedCounts {
+export function recounted(counts: MarkedCounts, key: Uint8Array, change: number): MarkedCounts {
   const database = databaseOf(key);
   if (database === 0) return counts;
   const before = counts.length === 0 ? new Array<number>(DATABASES - 1).fill(0) : counts;

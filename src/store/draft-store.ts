@@ -10,8 +10,8 @@ import type { RequestOf, ValueWriteCommand } from './commands/command.js';
 import { partOf } from './commands/get.js';
 import { VALUE_WRITES } from './commands/key-commands.js';
 import { timeLeftMs } from './commands/write-options.js';
-import { DraftedFields } from './drafts/drafted-fields.js';
-import { DraftedKey, type ReadKey } from './drafts/drafted-key.js';
+import { OverlayFields } from './drafts/drafted-fields.js';
+import { OverlayKey, type ReadKey } from './drafts/drafted-key.js';
 import { encodeAny } from './hashes/hash-answers.js';
 import {
   type GetRequest,
@@ -30,10 +30,10 @@ type ValueWrite = keyof typeof VALUE_WRITES;
 
 const READ_NOTHING: ReadKey = () => ({ type: 'get', value: null, version: 0 });
 
-export class DraftStore {
-  private keys = new Map<string, DraftedKey>();
+export class TransactionOverlay {
+  private keys = new Map<string, OverlayKey>();
   /** That was asked for last: a command asks for its key several times, with the same bytes. */
-  private last: { readonly key: Uint8Array; readonly drafted: DraftedKey } | undefined;
+  private last: { readonly key: Uint8Array; readonly drafted: OverlayKey } | undefined;
   /** Of stored collections, in their order. */
   private renames: KeyRequest[] = [];
   private read = READ_NOTHING;
@@ -62,7 +62,7 @@ export class DraftStore {
   }
 
   /** Bytes of request and reply are shared with the draft: nobody writes to them. @throws DcacheError for a whole value that is too large, or a key that cannot be stored and would get one */
-  carryOut(request: KeyRequest): KeyReply {
+  execute(request: KeyRequest): KeyReply {
     if (request.type === 'delete' && request.returnOld !== true && this.staysAbsent(request.key))
       return { type: 'delete', deleted: false };
     const key = this.keyOf(request.key);
@@ -96,7 +96,7 @@ export class DraftStore {
 
   /** All that has been done. Stored collections change under the keys that they had, where it can be told beforehand what that needs and costs. */
   changes(): readonly KeyRequest[] {
-    const turns = this.changesInTurns(Infinity);
+    const turns = this.changesTimeSliced(Infinity);
     for (;;) {
       const { value } = turns.next();
       if (value !== undefined) return value;
@@ -104,7 +104,7 @@ export class DraftStore {
   }
 
   /** The same, with a pause after so many keys each time. */
-  *changesInTurns(keysATurn: number): Generator<undefined, readonly KeyRequest[]> {
+  *changesTimeSliced(keysATurn: number): Generator<undefined, readonly KeyRequest[]> {
     const edits: KeyRequest[] = [];
     const last: KeyRequest[] = [];
     const deletes: KeyRequest[] = [];
@@ -152,14 +152,14 @@ export class DraftStore {
     return true;
   }
 
-  private keyOf(key: Uint8Array): DraftedKey {
+  private keyOf(key: Uint8Array): OverlayKey {
     if (this.last?.key === key) return this.last.drafted;
     const name = toLatin1(key);
     let drafted = this.keys.get(name);
     if (drafted === undefined) {
       // It is always missing, so nothing depends on it and nothing is written to it.
-      if (!isStorableKey(key)) return new DraftedKey(key, READ_NOTHING, this.nowMs);
-      drafted = new DraftedKey(key, this.read, this.nowMs);
+      if (!isStorableKey(key)) return new OverlayKey(key, READ_NOTHING, this.nowMs);
+      drafted = new OverlayKey(key, this.read, this.nowMs);
       this.keys.set(name, drafted);
       if (drafted.content !== undefined) this.foundKeys++;
     }
@@ -167,7 +167,7 @@ export class DraftStore {
     return drafted;
   }
 
-  private inspect({ content, fields, valueBytes, expiresAtMs: end, seen: { version } }: DraftedKey): KeyReply {
+  private inspect({ content, fields, valueBytes, expiresAtMs: end, seen: { version } }: OverlayKey): KeyReply {
     const ttlMs = timeLeftMs(end, this.nowMs);
     const [type, found, expiresAtMs] = ['inspect' as const, content !== undefined, ttlMs === null ? null : end];
     if (fields === undefined) return { type, found, version, valueBytes, ttlMs, expiresAtMs };
@@ -176,7 +176,7 @@ export class DraftStore {
     return { type, found, version, valueBytes, ttlMs, expiresAtMs, fieldCount, of };
   }
 
-  private get(key: DraftedKey, { hash, range }: GetRequest): KeyReply {
+  private get(key: OverlayKey, { hash, range }: GetRequest): KeyReply {
     const {
       content,
       fields,
@@ -186,7 +186,7 @@ export class DraftStore {
     if (hash?.type !== 'any' && fields?.of !== (hash && (hash.of ?? 'hash'))) return wrongType(fields?.of);
     if (fields !== undefined && hash !== undefined) {
       if (hash.type === 'fields' && hash.names.length === 0)
-        return { type: 'get', value: EMPTY_BYTES, version, shelf: fields };
+        return { type: 'get', value: EMPTY_BYTES, version, openCollections: fields };
       if (hash.type === 'all' || hash.type === 'any') key.checkSize();
       return { type: 'get', value: fields.answer(hash), version };
     }
@@ -199,7 +199,7 @@ export class DraftStore {
     };
   }
 
-  private write(key: DraftedKey, request: RequestOf<ValueWrite>): KeyReply {
+  private write(key: OverlayKey, request: RequestOf<ValueWrite>): KeyReply {
     const command: ValueWriteCommand<ValueWrite> = VALUE_WRITES[request.type];
     key.beginWrite(this.script, 'condition' in request || 'lifetime' in request ? undefined : request);
     try {
@@ -210,12 +210,12 @@ export class DraftStore {
     }
   }
 
-  private change(key: DraftedKey, change: HashChange): KeyReply {
+  private change(key: OverlayKey, change: HashChange): KeyReply {
     key.beginWrite(this.script);
-    if (change.type === 'take-over') return this.rename(this.keyOf(change.from), key);
+    if (change.type === 'rename') return this.rename(this.keyOf(change.from), key);
     const of = change.of ?? 'hash';
     if (key.content !== undefined && key.fields?.of !== of) return wrongType(key.fields?.of);
-    const fields = key.fields ?? new DraftedFields(of);
+    const fields = key.fields ?? new OverlayFields(of);
     if (fields.stored !== undefined) fields.readAhead(namesOf(change));
     const result = applyChange(fields, change);
     if (fields.fieldCount === 0) key.delete();
@@ -225,13 +225,13 @@ export class DraftStore {
       : { type: 'change-hash', count: result.count, value: result.value, version: key.seen.version };
   }
 
-  private rename(from: DraftedKey, to: DraftedKey): KeyReply {
+  private rename(from: OverlayKey, to: OverlayKey): KeyReply {
     const { key } = to.seen;
     let { fields } = from;
     if (fields === undefined) return wrongType(undefined);
     const { of, stored } = fields;
     if (stored !== undefined && this.knowsCollections) {
-      this.renames.push({ type: 'change-hash', key, change: { type: 'take-over', from: from.seen.key, of } });
+      this.renames.push({ type: 'change-hash', key, change: { type: 'rename', from: from.seen.key, of } });
     } else if (stored !== undefined) {
       from.checkSize();
       fields = fields.copy();

@@ -77,7 +77,7 @@ export class HashIndex {
   insert(tag: number, location: number): void {
     let bucket = this.bucketOf(tag);
     if (bucket.isFull) {
-      this.makeRoom(bucket);
+      this.makeSpace(bucket);
       bucket = this.bucketOf(tag);
       if (bucket.isFull) bucket.grow();
     }
@@ -147,7 +147,7 @@ export class HashIndex {
     return at & -width;
   }
 
-  private makeRoom(bucket: IndexBucket): void {
+  private makeSpace(bucket: IndexBucket): void {
     if (bucket.pageCount < SPLIT_PAGES || bucket.depth >= MAX_DEPTH || !this.split(bucket)) bucket.grow();
   }
 

@@ -264,7 +264,7 @@ const FIRST_CHUNK_GROWTH = 1 / 4;
 const FIRST_CHUNK_SHRINK = 0.6;
 
 /** The size in pages of a first chunk that holds `pages`. */
-function withRoomToGrow(pages: number): number {
+function withSpareCapacity(pages: number): number {
   return Math.min(PAGES_PER_CHUNK, pages + Math.max(1, Math.floor(pages * FIRST_CHUNK_GROWTH)));
 }
 
@@ -312,7 +312,7 @@ export class IndexPages {
     if (chunk === undefined) {
       this.chunks.push(new Int32Array(WORDS_PER_PAGE * (page === 0 ? 1 : PAGES_PER_CHUNK)));
     } else if (page < PAGES_PER_CHUNK && chunk.length === page * WORDS_PER_PAGE) {
-      const larger = new Int32Array(WORDS_PER_PAGE * withRoomToGrow(page));
+      const larger = new Int32Array(WORDS_PER_PAGE * withSpareCapacity(page));
       larger.set(chunk);
       this.chunks[0] = larger;
     }
@@ -343,7 +343,7 @@ export class IndexPages {
       return;
     }
     const [first] = chunks;
-    const words = withRoomToGrow(pageCount) * WORDS_PER_PAGE;
+    const words = withSpareCapacity(pageCount) * WORDS_PER_PAGE;
     if (first !== undefined && words <= first.length * FIRST_CHUNK_SHRINK) chunks[0] = first.slice(0, words);
   }
 

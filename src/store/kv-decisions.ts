@@ -34,7 +34,7 @@ import { scanPage } from './scan-page.js';
 import type { SegmentStore } from './segment-store.js';
 import type { FragmentRun } from './values.js';
 
-export interface DecisionParts {
+export interface DecisionDeps {
   /** The store now: it may be replaced between two calls. */
   readonly segments: () => SegmentStore;
   /** The version that the next value of `key` takes, larger than all before. May be asked for in vain. */
@@ -51,10 +51,10 @@ export interface DecisionParts {
 }
 
 export class KvDecisions implements Keyspace {
-  private readonly parts: DecisionParts;
+  private readonly deps: DecisionDeps;
 
-  constructor(parts: DecisionParts) {
-    this.parts = parts;
+  constructor(deps: DecisionDeps) {
+    this.deps = deps;
   }
 
   /** Decides on the newest value of the key and carries it out. What cannot be is answered as a rejection, and changes no value. */
@@ -151,16 +151,16 @@ export class KvDecisions implements Keyspace {
   }
 
   dropOver(request: KeyRequest): void {
-    if (this.parts.removesExpired !== true || this.removeIfOver(request.key)) return;
+    if (this.deps.removesExpired !== true || this.removeIfOver(request.key)) return;
     if (this.isAboutLost(request)) this.segments.delete(request.key, this.timeMs);
   }
 
   dropExpired(key: Uint8Array): void {
-    if (this.parts.removesExpired === true) this.removeIfOver(key);
+    if (this.deps.removesExpired === true) this.removeIfOver(key);
   }
 
   get segments(): SegmentStore {
-    return this.parts.segments();
+    return this.deps.segments();
   }
 
   get timeMs(): number {
@@ -180,7 +180,7 @@ export class KvDecisions implements Keyspace {
   }
 
   onHit(): void {
-    this.parts.onHit?.();
+    this.deps.onHit?.();
   }
 
   /** What the key has now; `segments.entry` then describes it. */
@@ -199,9 +199,9 @@ export class KvDecisions implements Keyspace {
 
   /** Returns the version of the new value. */
   put(key: Uint8Array, value: Uint8Array, expiresAtMs: number, isPacked = false): number {
-    const version = this.parts.nextVersion(key);
+    const version = this.deps.nextVersion(key);
     this.segments.set(key, value, version, this.timeMs, storedExpiry(expiresAtMs), undefined, isPacked);
-    this.parts.onWritten?.(version);
+    this.deps.onWritten?.(version);
     return version;
   }
 
@@ -212,25 +212,25 @@ export class KvDecisions implements Keyspace {
     of?: Collection,
   ): { readonly result: Result; readonly version: number } {
     const { segments } = this;
-    const version = this.parts.nextVersion(key);
+    const version = this.deps.nextVersion(key);
     const steps = stepsFor(changedBytes, bucketBytesFor(segments.partition.table.layout, key));
     const { result, isChanged } = editHash(segments, key, version, this.timeMs, steps, edit, of);
     const now = this.find(key);
-    if (isChanged && now !== undefined) this.parts.onWritten?.(version);
+    if (isChanged && now !== undefined) this.deps.onWritten?.(version);
     return { result, version: now?.version ?? 0 };
   }
 
   renameHash(from: Uint8Array, to: Uint8Array): number {
-    const version = this.parts.nextVersion(to);
+    const version = this.deps.nextVersion(to);
     if (!renameHash(this.segments, from, to, version)) return 0;
-    this.parts.onWritten?.(version);
+    this.deps.onWritten?.(version);
     return version;
   }
 
   putRun(run: FragmentRun, expiresAtMs: number): number {
-    const version = this.parts.nextVersion(run.key);
+    const version = this.deps.nextVersion(run.key);
     this.segments.setRun(run, version, this.timeMs, storedExpiry(expiresAtMs));
-    this.parts.onWritten?.(version);
+    this.deps.onWritten?.(version);
     return version;
   }
 }

@@ -37,7 +37,7 @@ export class LastDeletes {
   }
 
   /** Deletes the next `count`. Returns whether some are left. @throws MalformedBytes */
-  carryOut(store: KvStore, count: number): boolean {
+  execute(store: KvStore, count: number): boolean {
     const { reader } = this;
     for (let left = count; left > 0 && reader.remaining > 0; left--)
       store.apply({ type: 'delete', key: reader.lengthAndBytes(), condition: ALWAYS });

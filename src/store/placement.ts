@@ -43,9 +43,9 @@ export class Placement {
   }
 
   /** Bytes left in the open segment of `head`, 0 if there is none. */
-  roomBytes(head: Head): number {
+  availableBytes(head: Head): number {
     const number = this.heads[head];
-    return number === 0 ? 0 : this.store.table.get(number).roomBytes;
+    return number === 0 ? 0 : this.store.table.get(number).availableBytes;
   }
 
   /** Whether `place` would succeed. */
@@ -59,14 +59,14 @@ export class Placement {
   }
 
   private hasPlace(head: Head, sizeBytes: number, forMoves: boolean): boolean {
-    if (this.roomBytes(head) >= sizeBytes) return true;
+    if (this.availableBytes(head) >= sizeBytes) return true;
     const number = this.store.table.lowestFree(sizeBytes);
     return number !== 0 && this.cap.mayOpen(this.store.table.layout.sizeBytes(number), forMoves);
   }
 
   /** The open segment to append `sizeBytes` to; seals the one that is too full and opens another if need be. */
   place(head: Head, sizeBytes: number): number {
-    if (this.roomBytes(head) >= sizeBytes) return this.heads[head];
+    if (this.availableBytes(head) >= sizeBytes) return this.heads[head];
     if (this.sharesHead(head, sizeBytes)) return this.heads.write;
     const number = this.store.table.lowestFree(sizeBytes);
     assert(number !== 0, 'whoever places a record has asked whether it can be placed');
@@ -78,7 +78,7 @@ export class Placement {
 
   /** Where memory is shared and no segment may be opened for moves, they go to that for writes: better mixed than never cleaned. */
   private sharesHead(head: Head, sizeBytes: number): boolean {
-    if (this.cap.isLimited || head === 'write' || this.roomBytes('write') < sizeBytes) return false;
+    if (this.cap.isLimited || head === 'write' || this.availableBytes('write') < sizeBytes) return false;
     const number = this.store.table.lowestFree(sizeBytes);
     return number === 0 || !this.cap.mayOpen(this.store.table.layout.sizeBytes(number), true);
   }

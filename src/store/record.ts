@@ -27,7 +27,7 @@ export const RECORD_PACKED = 9;
 export const RECORD_HASH = 17;
 export const RECORD_HASH_HEAD = 18;
 export const RECORD_BUCKET = 19;
-export const RECORD_REMAINS = 27;
+export const RECORD_LAZY_FREE = 27;
 /** Of the first record of a key. */
 export type KeyRecordKind =
   | typeof RECORD_VALUE
@@ -35,7 +35,7 @@ export type KeyRecordKind =
   | typeof RECORD_PACKED
   | typeof RECORD_HASH
   | typeof RECORD_HASH_HEAD;
-export type RecordKind = KeyRecordKind | typeof RECORD_FRAGMENT | typeof RECORD_BUCKET | typeof RECORD_REMAINS;
+export type RecordKind = KeyRecordKind | typeof RECORD_FRAGMENT | typeof RECORD_BUCKET | typeof RECORD_LAZY_FREE;
 
 const KIND_MASK = 27;
 const HAS_EXPIRY = 4;
@@ -57,7 +57,7 @@ export function isNumbered(kind: RecordKind): kind is typeof RECORD_FRAGMENT | t
 
 /** Whether it describes records that are found by their numbers (fragments.ts). */
 export function isHead(kind: RecordKind): boolean {
-  return kind === RECORD_HEAD || kind === RECORD_HASH_HEAD || kind === RECORD_REMAINS;
+  return kind === RECORD_HEAD || kind === RECORD_HASH_HEAD || kind === RECORD_LAZY_FREE;
 }
 
 export function varintBytes(value: number): number {
@@ -74,9 +74,14 @@ export function recordBytes(kind: RecordKind, keyBytes: number, valueBytes: numb
   return Math.max(SPAN_BYTES, (bytes + UNIT_BYTES - 1) & -UNIT_BYTES);
 }
 
-/** Largest value that a record of at most `roomBytes` can hold, or a negative number. */
-export function largestValueBytes(kind: RecordKind, keyBytes: number, roomBytes: number, expires: boolean): number {
-  return (roomBytes & -UNIT_BYTES) - headerBytes(kind, keyBytes, roomBytes, expires) - keyBytes;
+/** Largest value that a record of at most `availableBytes` can hold, or a negative number. */
+export function largestValueBytes(
+  kind: RecordKind,
+  keyBytes: number,
+  availableBytes: number,
+  expires: boolean,
+): number {
+  return (availableBytes & -UNIT_BYTES) - headerBytes(kind, keyBytes, availableBytes, expires) - keyBytes;
 }
 
 /** Writes a record at `at` of `target`, which has room and is zero there; returns the bytes it takes. */

@@ -108,7 +108,7 @@ export class Repacking {
  * The value of `key` as it would be stored now; undefined if it is stored so, or there is none, or it is large. Changes nothing.
  * @param pack undefined: the value is to stay as it is
  */
-export function packedAnew(
+export function repacked(
   store: SegmentStore,
   key: Uint8Array,
   pack: (value: Uint8Array) => Uint8Array | undefined,
@@ -125,7 +125,7 @@ export function packedAnew(
 /**
  * Stores the value of `key` in another form, if it still has that version; nobody notices but the memory. Where there is no room for that, it stays as it is.
  */
-export function storeAnew(store: SegmentStore, key: Uint8Array, { version, value, isPacked }: RepackedValue): void {
+export function storeRepacked(store: SegmentStore, key: Uint8Array, { version, value, isPacked }: RepackedValue): void {
   if (store.lookUp(key, store.clockMs) !== 'hit' || store.entry.version !== version) return;
   try {
     store.set(key, value, version, store.clockMs, store.entry.expiresAtMs, undefined, isPacked);

@@ -41,7 +41,7 @@ export interface ByteRange {
 }
 
 /** What is asked of a hash; hashes/hash-answers.ts says how it is answered in the bytes of a value. */
-export type HashQuestion = (
+export type FieldQuery = (
   | { readonly type: 'fields'; readonly names: readonly Uint8Array[] }
   | { readonly type: 'all' }
   /** Whatever the key holds, as it is: a string as well. */
@@ -70,7 +70,7 @@ export type HashChange =
     /** Sets `fields` and removes `names` of a collection that is there. None begins with it: some pages of one that was just evicted would be nonsense. */
     | { readonly type: 'edit'; readonly fields: readonly Field[]; readonly names: readonly Uint8Array[] }
     /** The key gets the collection of `from`, which ends, in place of what it has. Like `edit` it comes of drafts only (draft-store.ts), never from clients. */
-    | { readonly type: 'take-over'; readonly from: Uint8Array }
+    | { readonly type: 'rename'; readonly from: Uint8Array }
   ) &
     OfCollection;
 
@@ -164,7 +164,7 @@ export type ReadRequest =
       readonly pin?: true;
       readonly range?: ByteRange;
       /** The key holds a hash. Not together with the others. */
-      readonly hash?: HashQuestion;
+      readonly hash?: FieldQuery;
       /** A missing key is answered with a `miss`, on which a set can depend. */
       readonly notesMiss?: true;
     }
@@ -229,7 +229,7 @@ export type WriteReply =
       readonly type: 'transaction';
       readonly replies: readonly KeyReply[] | null;
       /** What the script has answered, if there was one. */
-      readonly told?: Uint8Array;
+      readonly encodedReply?: Uint8Array;
     }
   /** `nextTag`: in raft mode, where to go on; there are more. */
   | { readonly type: 'flush'; readonly removed: number; readonly nextTag?: number }
@@ -304,7 +304,7 @@ export type ReadReply =
       readonly version: number;
       readonly miss?: string;
       /** Of a draft, to a question about no fields. */
-      readonly shelf?: Shelf;
+      readonly openCollections?: OpenCollectionCache;
     }
   /** To a get with `pin`. Whoever has it releases the value, or hands it on (`releaseReply`). */
   | { readonly type: 'pinned'; readonly value: PinnedValue; readonly version: number }
@@ -329,7 +329,7 @@ export type ReadReply =
   | Rejection;
 
 /** Where a command may leave what it has made of a collection in a draft, for the next one. */
-export interface Shelf {
+export interface OpenCollectionCache {
   /** Rises with each change of a field. */
   readonly changeCount: number;
   opened: unknown;
@@ -410,7 +410,7 @@ function changeBytes(change: HashChange): number {
       return fieldsBytes(change.fields);
     case 'edit':
       return fieldsBytes(change.fields) + namesBytes(change.names);
-    case 'take-over':
+    case 'rename':
       return change.from.length + FIELD_BYTES;
     case 'remove':
       return namesBytes(change.names);
@@ -518,6 +518,6 @@ const TOLD: Readonly<Record<Collection, string>> = {
 
 /** @param held undefined: a string */
 export function wrongType(held: Collection | undefined): Rejection {
-  const told = `the key holds ${held === undefined ? 'a string, and not a hash' : TOLD[held]}`;
-  return rejected('WRONG_TYPE', told);
+  const encodedReply = `the key holds ${held === undefined ? 'a string, and not a hash' : TOLD[held]}`;
+  return rejected('WRONG_TYPE', encodedReply);
 }

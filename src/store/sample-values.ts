@@ -1,5 +1,5 @@
 /** Values of some stores, chosen at random: keys lie in the order of their hashes, so whoever is next to a random tag is a random one. */
-import { MOST_PACKED_VALUE_BYTES } from '../compression/value-packer.js';
+import { MAX_PACKED_VALUE_BYTES } from '../compression/value-packer.js';
 import { IndexCursor } from './hash-index.js';
 import { RECORD_PACKED, RECORD_VALUE, RecordView } from './record.js';
 import type { SegmentStore } from './segment-store.js';
@@ -36,7 +36,7 @@ function valueNear({ partition, entry }: SegmentStore, tag: number): Uint8Array 
   partition.readAt(cursor.location, partition.found);
   entry.tag = cursor.tag;
   entry.location = cursor.location;
-  return entry.valueBytes > MOST_PACKED_VALUE_BYTES ? undefined : entry.copyOfValue();
+  return entry.valueBytes > MAX_PACKED_VALUE_BYTES ? undefined : entry.copyOfValue();
 }
 
 const RECORD = new RecordView();

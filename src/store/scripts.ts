@@ -28,7 +28,7 @@ export function noScripts(): DcacheError {
 
 export interface ScriptAnswer {
   /** For the client. */
-  readonly told: Uint8Array;
+  readonly encodedReply: Uint8Array;
   /** What it has done, for those who listen; left out while nobody does. */
   readonly events?: readonly KeyEvent[];
   /** The script has passed its bounds, and nothing of it may remain: what has run since `begin` has to run again without it. */

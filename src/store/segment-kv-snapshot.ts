@@ -75,7 +75,7 @@ export class SegmentKvSnapshot implements StoreSnapshot {
   }
 }
 
-export interface RestoreParts {
+export interface RestoreDeps {
   /** An empty store under this seed. */
   newStore(seed: HashSeed): SegmentStore;
   /** The restored store takes the place of the one before. */
@@ -83,12 +83,12 @@ export interface RestoreParts {
 }
 
 export class SegmentKvRestore implements StoreRestore {
-  private readonly parts: RestoreParts;
+  private readonly deps: RestoreDeps;
   private readonly frames = new FrameReader((frame) => this.onFrame(frame));
   private begun: { readonly state: KvState; readonly store: SegmentStore; readonly loader: SnapshotLoader } | undefined;
 
-  constructor(parts: RestoreParts) {
-    this.parts = parts;
+  constructor(deps: RestoreDeps) {
+    this.deps = deps;
   }
 
   write(piece: Uint8Array): void {
@@ -101,7 +101,7 @@ export class SegmentKvRestore implements StoreRestore {
       const { loader, state, store } = this.begun;
       loader.finish();
       this.begun = undefined;
-      this.parts.replace(state, store);
+      this.deps.replace(state, store);
     });
   }
 
@@ -111,7 +111,7 @@ export class SegmentKvRestore implements StoreRestore {
       return;
     }
     const state = decodeState(frame);
-    const store = this.parts.newStore(state.seed);
+    const store = this.deps.newStore(state.seed);
     this.begun = { state, store, loader: new SnapshotLoader(store) };
   }
 

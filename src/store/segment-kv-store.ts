@@ -20,7 +20,7 @@ import type { SegmentLayout } from './layout.js';
 import type { LoggedWrite } from './logged-writes.js';
 import { type MemoryRules, sameRules } from './reclaim/memory-cap.js';
 import { removeKeys } from './remove-keys.js';
-import { storeAnew } from './repacking.js';
+import { storeRepacked } from './repacking.js';
 import type { KeyWrite, ReadReply, ReadRequest, Rejection, WriteReply, WriteRequest } from './requests.js';
 import { type KvState, SegmentKvRestore, SegmentKvSnapshot } from './segment-kv-snapshot.js';
 import { SegmentStore } from './segment-store.js';
@@ -30,7 +30,7 @@ import { cutSnapshot } from './snapshot.js';
 import { hashOfStore } from './state-hash.js';
 import type { KvStore, StoreRestore, StoreSnapshot, StoreStats } from './store.js';
 import { Uploads } from './uploads.js';
-import type { KeyNews } from './watch/key-news.js';
+import type { KeyEventBuffer } from './watch/key-news.js';
 
 /** Layout and length of keys are for tests; a cluster has the standard ones, the same on every node. */
 export interface SegmentKvStoreOptions {
@@ -38,7 +38,7 @@ export interface SegmentKvStoreOptions {
   readonly maxKeyBytes?: number;
   /** Knows with what values are packed. */
   readonly packer?: ValuePacker;
-  readonly news?: KeyNews;
+  readonly news?: KeyEventBuffer;
   readonly pool?: SlabPool;
 }
 
@@ -146,7 +146,7 @@ export class SegmentKvStore implements KvStore {
         this.uploads.drop(this.segments, write.upload);
         return undefined;
       case 'repack':
-        if (this.packing.takes(write)) storeAnew(this.segments, write.key, write);
+        if (this.packing.takes(write)) storeRepacked(this.segments, write.key, write);
         return undefined;
       case 'set':
       case 'transaction': {

@@ -33,7 +33,7 @@ import {
   RecordView,
 } from './record.js';
 import { Reclaim, type ReliefTerms, type WantedSegment } from './reclaim/reclaim.js';
-import { Room } from './reclaim/making-room.js';
+import { SpaceAllocator } from './reclaim/making-room.js';
 import { SlabPool } from './slab-pool.js';
 import { type FragmentRun, Values } from './values.js';
 import { StoredEntry } from './stored-entry.js';
@@ -54,7 +54,7 @@ export class SegmentStore {
   readonly hashes: HashStore;
   readonly expirer: Expirer;
   readonly evictor: Evictor;
-  readonly room: Room;
+  readonly room: SpaceAllocator;
   /** What makes memory free where it is shared with other stores, in ecc mode. */
   private readonly reclaim: Reclaim;
   /** What the last look-up that was a hit found; valid until the next look-up or change. */
@@ -97,7 +97,7 @@ export class SegmentStore {
     this.expirer = new Expirer(this.partition, partialDeletes, this.values.remains);
     const { partition, cap, placement, cleaner, values } = this;
     this.evictor = new Evictor({ partition, commands, cap, placement, cleaner, values, partialDeletes });
-    this.room = new Room(this);
+    this.room = new SpaceAllocator(this);
     this.hashes = new HashStore({ partition, commands, cap, placement, room: this.room, values });
     this.reclaim = new Reclaim({ cap, cleaner, expirer: this.expirer, evictor: this.evictor, room: this.room });
     this.entry = new StoredEntry(this.partition, this.values, options.packer ?? new ValuePacker());
@@ -204,13 +204,13 @@ export class SegmentStore {
 
   /**
    * Whether a value of so many bytes can take the place of what the key has without anything else having to be done: it fits the open segment, and
-   * what is there, if anything, is small and not over. `setAtOnce` may follow then, with no other look-up or change in between.
+   * what is there, if anything, is small and not over. `setFast` may follow then, with no other look-up or change in between.
    */
-  maySetAtOnce(key: Uint8Array, valueBytes: number, nowMs: number): boolean {
+  canSetFast(key: Uint8Array, valueBytes: number, nowMs: number): boolean {
     const { partition, entry } = this;
     const isSmall = key.length <= this.maxKeyBytes && valueBytes <= partition.table.layout.fragmentAboveBytes;
     if (!isSmall || this.cap.isLimited) return false;
-    if (this.placement.roomBytes('write') < recordBytes(RECORD_VALUE, key.length, valueBytes, true)) return false;
+    if (this.placement.availableBytes('write') < recordBytes(RECORD_VALUE, key.length, valueBytes, true)) return false;
     const found = this.glance(key);
     if (found === 'miss') entry.location = 0;
     if (found !== 'hit') return found === 'miss';
@@ -218,8 +218,8 @@ export class SegmentStore {
     return expiresAtMs === 0 || expiresAtMs > Math.max(nowMs, this.clock);
   }
 
-  /** As `set` at the store's time, after `maySetAtOnce`, whose look-up it goes by. */
-  setAtOnce(key: Uint8Array, value: Uint8Array, version: number, expiresAtMs: number, isPacked: boolean): void {
+  /** As `set` at the store's time, after `canSetFast`, whose look-up it goes by. */
+  setFast(key: Uint8Array, value: Uint8Array, version: number, expiresAtMs: number, isPacked: boolean): void {
     const { partition, refs } = this;
     const { tag, location } = this.entry;
     const kind = isPacked ? RECORD_PACKED : RECORD_VALUE;
@@ -340,7 +340,7 @@ export class SegmentStore {
   flush(liveFrom: number): number {
     const { keyCount, largeValues } = this.values;
     this.partition.flush(liveFrom);
-    this.expirer.beginAnew();
+    this.expirer.restartFromScratch();
     this.values.restore(0, largeValues, 0, NONE_MARKED);
     return keyCount;
   }

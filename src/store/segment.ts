@@ -111,7 +111,7 @@ export class Segment {
     return now - (now - this.usedAt) / PROTECTED_LIFETIMES;
   }
 
-  get roomBytes(): number {
+  get availableBytes(): number {
     return this.state === 'open' ? this.sizeBytes - this.length : 0;
   }
 

@@ -17,7 +17,7 @@ import { SIGNPOST } from './hashes/bucket-records.js';
 import { bucketsFor } from './hashes/hash-answers.js';
 import { neighbours, stepsFor } from './hashes/hash-draft.js';
 import { bucketBytesFor, StoredHash } from './hashes/hash-store.js';
-import type { HashChange, HashQuestion, KeyRequest, KvRequest, ReadRequest } from './requests.js';
+import type { HashChange, FieldQuery, KeyRequest, KvRequest, ReadRequest } from './requests.js';
 import { decodePosition } from './scan-cursor.js';
 import type { SegmentStore } from './segment-store.js';
 
@@ -67,14 +67,14 @@ export function neededForFields(partition: PartitionStore, key: Uint8Array): Rea
   return neededForAnswer(partition, key, { type: 'all' });
 }
 
-function neededForAnswer(partition: PartitionStore, key: Uint8Array, question: HashQuestion): ReadonlySet<number> {
+function neededForAnswer(partition: PartitionStore, key: Uint8Array, question: FieldQuery): ReadonlySet<number> {
   if (question.type !== 'any') return neededForHash(partition, key, (hash) => bucketsFor(hash, question));
   const ofString = neededFor(partition, key, true);
   return ofString.size > 0 ? ofString : neededForFields(partition, key);
 }
 
 function neededForChange(partition: PartitionStore, key: Uint8Array, change: HashChange): ReadonlySet<number> {
-  if (change.type === 'take-over') {
+  if (change.type === 'rename') {
     return new Set([...neededFor(partition, key, true), ...neededForHash(partition, change.from, () => [])]);
   }
   return neededForHash(partition, key, (hash) => {

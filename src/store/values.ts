@@ -4,11 +4,11 @@
  */
 import { assert } from '../base/assert.js';
 import { packedLength } from '../compression/value-packer.js';
-import { countedAnew, MARK_BYTE, type MarkedCounts, NONE_MARKED } from './databases.js';
+import { recounted, MARK_BYTE, type MarkedCounts, NONE_MARKED } from './databases.js';
 import { decodeHeadValue, encodeHeadValue } from './fragments.js';
 import { recordsUnder } from './hashes/bucket-records.js';
 import { decodeHashHead } from './hashes/hash-head.js';
-import { Remains } from './hashes/remains.js';
+import { LazyFree } from './hashes/remains.js';
 import { type Location, segmentOf } from './layout.js';
 import type { LocationCommands, RemoveReason } from './location-commands.js';
 import type { MemoryCap } from './reclaim/memory-cap.js';
@@ -27,7 +27,7 @@ import {
   RecordRefs,
   RecordView,
 } from './record.js';
-import type { KeyNews } from './watch/key-news.js';
+import type { KeyEventBuffer } from './watch/key-news.js';
 
 /** A fragment is at least this long, and as its key, unless it is the last: a shorter end of a segment stays empty. */
 export const MIN_FRAGMENT_BYTES = 2048;
@@ -51,8 +51,8 @@ export interface FragmentRun {
 
 export class Values {
   /** Hears of each key that changes or ends. No part of the state. */
-  news: KeyNews | undefined;
-  readonly remains: Remains;
+  news: KeyEventBuffer | undefined;
+  readonly remains: LazyFree;
   private readonly cap: MemoryCap;
   private readonly head = new RecordView();
   private readonly store: PartitionStore;
@@ -66,7 +66,7 @@ export class Values {
   private markedKeys = NONE_MARKED;
 
   constructor(store: PartitionStore, commands: LocationCommands, placement: Placement, cap: MemoryCap) {
-    this.remains = new Remains(store, commands, placement);
+    this.remains = new LazyFree(store, commands, placement);
     this.cap = cap;
     this.store = store;
     this.commands = commands;
@@ -151,7 +151,7 @@ export class Values {
     // After the command: at the begin of each one, the counters are those of the commands before.
     if (supersedes.count === 0) {
       this.keyTotal++;
-      if (key[0] === MARK_BYTE) this.markedKeys = countedAnew(this.markedKeys, key, 1);
+      if (key[0] === MARK_BYTE) this.markedKeys = recounted(this.markedKeys, key, 1);
     }
     this.expiringBytesTotal += expiringBytes;
   }
@@ -244,7 +244,7 @@ export class Values {
 
   private markedWithout({ bytes, keyStart, keyEnd }: RecordView): MarkedCounts {
     if (bytes[keyStart] !== MARK_BYTE) return this.markedKeys;
-    return countedAnew(this.markedKeys, bytes.subarray(keyStart, keyEnd), -1);
+    return recounted(this.markedKeys, bytes.subarray(keyStart, keyEnd), -1);
   }
 
   /**
@@ -283,7 +283,7 @@ export class Values {
   addToRun(run: FragmentRun, bytes: Uint8Array, makeSpace: (bytes: number) => void): void {
     const { key, tag, version } = run;
     for (let at = 0; at < bytes.length;) {
-      const length = this.roomForFragment(key.length, bytes.length - at, makeSpace);
+      const length = this.spaceForFragment(key.length, bytes.length - at, makeSpace);
       const size = recordBytes(RECORD_FRAGMENT, key.length, length, false);
       const segment = this.placement.place('write', size);
       const piece = bytes.subarray(at, at + length);
@@ -370,15 +370,15 @@ export class Values {
   }
 
   /** How much of a value's remaining bytes the next fragment takes. */
-  private roomForFragment(keyBytes: number, remaining: number, makeSpace: (bytes: number) => void): number {
+  private spaceForFragment(keyBytes: number, remaining: number, makeSpace: (bytes: number) => void): number {
     const enough = Math.min(remaining, Math.max(MIN_FRAGMENT_BYTES, keyBytes));
-    let fits = largestValueBytes(RECORD_FRAGMENT, keyBytes, this.placement.roomBytes('write'), false);
+    let fits = largestValueBytes(RECORD_FRAGMENT, keyBytes, this.placement.availableBytes('write'), false);
     if (fits < enough) {
       const wanted = recordBytes(RECORD_FRAGMENT, keyBytes, remaining, false);
       const size = Math.min(wanted, this.store.table.layout.largestBytes);
       makeSpace(size);
       this.placement.place('write', size);
-      fits = largestValueBytes(RECORD_FRAGMENT, keyBytes, this.placement.roomBytes('write'), false);
+      fits = largestValueBytes(RECORD_FRAGMENT, keyBytes, this.placement.availableBytes('write'), false);
     }
     return Math.min(remaining, fits);
   }

@@ -143,7 +143,7 @@ function placed(store: SegmentStore, keyBytes: number, valueBytes: number, mostL
 
 /** What the segment costs that a record of `sizeBytes` makes necessary; 0 if there is room for it. */
 function opening(store: SegmentStore, sizeBytes: number): number {
-  if (store.placement.roomBytes('write') >= sizeBytes) return 0;
+  if (store.placement.availableBytes('write') >= sizeBytes) return 0;
   const { table } = store.partition;
   const number = table.lowestFree(sizeBytes);
   return number === 0 ? 0 : segmentCharge(table.layout.sizeBytes(number));

@@ -13,7 +13,7 @@ export const nowMs = performance.now.bind(performance);
 
 export const realScheduler: Scheduler = {
   soon: (task) => queueMicrotask(task),
-  nextTurn: (task) => void setImmediate(task),
+  nextIteration: (task) => void setImmediate(task),
   // A program makes its requests when promises settle, behind the read that has answered the last.
   whenGathered: (task) => void setImmediate(task),
   after: (delayMs, task) => {

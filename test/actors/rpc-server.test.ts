@@ -1,7 +1,7 @@
 /** What a cluster is asked for before all of its nodes know hashes, or databases. */
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { DATABASES_CLUSTER_VERSION, HASHES_CLUSTER_VERSION } from '../../src/cluster/cluster-version.js';
-import { NODE_VISITOR } from '../../src/service/access.js';
+import { NODE_AUTH_CONTEXT } from '../../src/service/access.js';
 import type { KvRequest } from '../../src/store/requests.js';
 import { FakeCache } from '../support/fake-cache.js';
 
@@ -24,7 +24,7 @@ afterEach(() => {
 });
 
 test('a hash is refused, with what to do about it', async () => {
-  const refused = cache.service.executePatiently(NODE_VISITOR, HSET);
+  const refused = cache.service.executeWithRetry(NODE_AUTH_CONTEXT, HSET);
   const told = expect(refused).rejects.toMatchObject({
     ...{ code: 'INVALID_ARGUMENT', message: expect.stringMatching(/^hashes need release .* on all nodes/) as string },
   });
@@ -47,7 +47,7 @@ test('databases are there as soon as all nodes know them, and nobody waits long 
 });
 
 test('a new cluster, which knows them in a moment, takes it then', async () => {
-  const answer = cache.service.executePatiently(NODE_VISITOR, HSET);
+  const answer = cache.service.executeWithRetry(NODE_AUTH_CONTEXT, HSET);
   await vi.advanceTimersByTimeAsync(500);
   expect(asked).toEqual([]);
   cache.clusterVersion = HASHES_CLUSTER_VERSION;

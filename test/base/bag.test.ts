@@ -1,12 +1,12 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { Bag } from '../../src/base/bag.js';
+import { IndexedSet } from '../../src/base/bag.js';
 
 test('a bag holds what a set would, whatever comes and goes', () => {
   fc.assert(
     fc.property(fc.array(fc.tuple(fc.nat(9), fc.boolean())), (steps) => {
       const items = Array.from({ length: 10 }, (_, name) => ({ name, place: -1 }));
-      const bag = new Bag<(typeof items)[number]>();
+      const bag = new IndexedSet<(typeof items)[number]>();
       const set = new Set<(typeof items)[number]>();
       for (const [name, isComing] of steps) {
         const item = items[name];

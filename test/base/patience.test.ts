@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
-import { Patience } from '../../src/base/patience.js';
+import { AdaptiveTimeout } from '../../src/base/patience.js';
 
 test('twice the longest silence that ended well is borne, from the usual up to the most', () => {
-  const patience = new Patience(700, 4, 60_000);
+  const patience = new AdaptiveTimeout(700, 4, 60_000);
   expect(patience.limit(0)).toBe(700);
   patience.onHeardAfter(100, 1_000);
   expect(patience.limit(1_000)).toBe(700);
@@ -14,7 +14,7 @@ test('twice the longest silence that ended well is borne, from the usual up to t
 });
 
 test('a silence is forgotten after one span at least, and two at most', () => {
-  const patience = new Patience(700, 4, 60_000);
+  const patience = new AdaptiveTimeout(700, 4, 60_000);
   patience.onHeardAfter(1_000, 0);
   expect(patience.limit(60_000)).toBe(2_000);
   expect(patience.limit(119_999)).toBe(2_000);

@@ -117,8 +117,8 @@ async function mainThreadCosts(kernel: XorKernel) {
   const costs = [];
   for (const batch of BATCHES) {
     const jobs = Array.from({ length: batch }, () => makeStripe(code, SEGMENT_BYTES).lost);
-    for (const haste of ['urgent', 'patient'] as const) {
-      const runAll = async () => void (await Promise.all(jobs.map((job) => pool.run(job, haste))));
+    for (const priority of ['urgent', 'patient'] as const) {
+      const runAll = async () => void (await Promise.all(jobs.map((job) => pool.run(job, priority))));
       for (let i = 0; i < 100; i++) await runAll();
       const [before, startMs] = [performance.eventLoopUtilization(), performance.now()];
       let segments = 0;
@@ -127,7 +127,7 @@ async function mainThreadCosts(kernel: XorKernel) {
         await new Promise((resolve) => setImmediate(resolve));
       }
       const { active } = performance.eventLoopUtilization(before);
-      costs.push({ batch, place: haste === 'urgent' ? 'here' : 'pool', microseconds: (1000 * active) / segments });
+      costs.push({ batch, place: priority === 'urgent' ? 'here' : 'pool', microseconds: (1000 * active) / segments });
     }
   }
   await pool.close();

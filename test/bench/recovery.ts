@@ -16,7 +16,7 @@ import { parseArgs } from 'node:util';
 import { plainTable } from '../../src/cli/tables.js';
 import { presentBytes } from '../../src/base/amounts.js';
 import { bufferCodec, DcacheClient } from '../../src/index.js';
-import { isWhole } from '../../src/cluster/redundancy.js';
+import { isFullyRedundant } from '../../src/cluster/redundancy.js';
 import { ProcessCluster } from '../support/process-cluster.js';
 import { fill } from './ecc/entries.js';
 import { eccShape, RS_3_2 } from './ecc/shapes.js';
@@ -59,7 +59,7 @@ const client = new DcacheClient({ endpoints: cluster.endpoints, codec: bufferCod
 const rows: ReturnRow[] = [];
 try {
   await fill(client, SIZE, 0, entries);
-  await cluster.until('the cluster is whole', async () => isWhole(await cluster.status('n1')), 60_000);
+  await cluster.until('the cluster is whole', async () => isFullyRedundant(await cluster.status('n1')), 60_000);
   for (const scene of scenes) {
     const row = await measureReturn(cluster, client, SIZE, entries, 'n2', scene);
     rows.push(row);

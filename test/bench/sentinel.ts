@@ -16,7 +16,7 @@ import type { Mode } from '../../src/base/ids.js';
 import { makeTemporaryFolder, removeTemporaryFolder } from '../../src/bench/cluster/temporary-folder.js';
 import { median } from '../../src/bench/measure/statistics.js';
 import { plainTable } from '../../src/cli/tables.js';
-import { isWhole } from '../../src/cluster/redundancy.js';
+import { isFullyRedundant } from '../../src/cluster/redundancy.js';
 import { MASTER_NAME, startSentinel } from '../nemesis/programs/servers.js';
 import { ProcessCluster } from '../support/process-cluster.js';
 import { until } from '../support/until.js';
@@ -50,7 +50,7 @@ const portOf = (address: string): number => parseAddress(address)?.port ?? 0;
 async function startDcache(mode: Mode): Promise<System> {
   const cluster = await ProcessCluster.start({ mode, nodes: 3 }, { 'sentinel-name': MASTER_NAME });
   const plans = [...cluster.plans.values()];
-  await cluster.until('the cluster is fully redundant', async () => isWhole(await cluster.status('n1')));
+  await cluster.until('the cluster is fully redundant', async () => isFullyRedundant(await cluster.status('n1')));
   return {
     sentinelPorts: plans.map(({ sentinel }) => portOf(sentinel)),
     kill: (port) => cluster.node(plans.find(({ redis }) => portOf(redis) === port)?.id ?? `port ${port}`).kill(),

@@ -8,7 +8,7 @@
 import { writeFileSync } from 'node:fs';
 import { parseArgs } from 'node:util';
 import { Prng } from '../../src/base/prng.js';
-import { isWhole } from '../../src/cluster/redundancy.js';
+import { isFullyRedundant } from '../../src/cluster/redundancy.js';
 import { median } from '../../src/bench/measure/statistics.js';
 import { DcacheClient } from '../../src/index.js';
 import { Contention } from '../process/load/contention.js';
@@ -74,7 +74,7 @@ async function killOne(): Promise<void> {
   const restartedMs = performance.now();
   startedAtMs.set(id, restartedMs);
   const witness = cluster.founders.find((other) => other !== id) ?? id;
-  await cluster.until(`${id} is whole again`, async () => isWhole(await cluster.status(witness)));
+  await cluster.until(`${id} is whole again`, async () => isFullyRedundant(await cluster.status(witness)));
   refills.push(performance.now() - restartedMs);
   console.log(
     `${refills.length} kills; ${id} whole again after ${((performance.now() - restartedMs) / 1000).toFixed(1)} s`,

@@ -10,7 +10,7 @@ import { parseArgs } from 'node:util';
 import { presentBytes } from '../../src/base/amounts.js';
 import { inBatches } from '../../src/bench/run/requests.js';
 import { plainTable } from '../../src/cli/tables.js';
-import { isWhole } from '../../src/cluster/redundancy.js';
+import { isFullyRedundant } from '../../src/cluster/redundancy.js';
 import { bufferCodec, DcacheClient } from '../../src/index.js';
 import { ProcessCluster } from '../support/process-cluster.js';
 import { fill, keyOf, valueOf } from './ecc/entries.js';
@@ -34,7 +34,7 @@ const cluster = await ProcessCluster.start(eccShape(RS_3_2));
 const client = new DcacheClient({ endpoints: cluster.endpoints, codec: bufferCodec, timeoutMs: 20_000 });
 const since = (ms: number): string => ((performance.now() - ms) / 1000).toFixed(1);
 const untilWhole = (): Promise<unknown> =>
-  cluster.until('the cluster is whole', async () => isWhole(await cluster.status('n1')));
+  cluster.until('the cluster is whole', async () => isFullyRedundant(await cluster.status('n1')));
 
 /** All that has come over the data links of a node since its start. */
 async function receivedBy(id: string): Promise<number> {

@@ -16,7 +16,7 @@ export interface GeneratedHistoryOptions {
   readonly lostPerMille: number;
 }
 
-interface UnderWay {
+interface InProgress {
   readonly key: string;
   readonly input: KvInput;
   readonly handle: OperationHandle<KvResult>;
@@ -77,8 +77,8 @@ export function generateEvents(options: GeneratedHistoryOptions): readonly Histo
   const prng = new Prng(options.seed);
   const store = new PlainStore();
   const recorder = new HistoryRecorder<KvInput, KvResult>();
-  const clients: (UnderWay | undefined)[] = Array.from({ length: options.clients }, () => undefined);
-  const stragglers: UnderWay[] = [];
+  const clients: (InProgress | undefined)[] = Array.from({ length: options.clients }, () => undefined);
+  const stragglers: InProgress[] = [];
   let invoked = 0;
   let timeMs = 0;
   while (invoked < options.operations || clients.some((call) => call !== undefined)) {

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import type { ClusterReport, NodeReport } from '../../src/reports/cluster-report.js';
-import { bearableOf, tellsOfLoss } from '../../src/reports/status/cluster-state.js';
+import { faultToleranceOf, reportsLoss } from '../../src/reports/status/cluster-state.js';
 import { mapTable } from '../../src/cli/map-table.js';
 import { statusTable } from '../../src/cli/status-table.js';
 import { summary } from '../../src/reports/status/sentences.js';
@@ -81,9 +81,9 @@ const inZones = (...zones: readonly string[]): ClusterReport =>
 const cells = (line: string | undefined): string[] => line?.trim().split(/\s{2,}/) ?? [];
 
 test('programs are told how many nodes and zones may fail, while everything is served', () => {
-  expect(bearableOf(inZones('a', 'a', 'b'))).toEqual({ nodesMayFail: 1, zonesMayFail: 0 });
-  expect(bearableOf(inZones('a', 'a', 'a'))).toEqual({ nodesMayFail: 1 });
-  expect(bearableOf(report([node(1), down(2), down(3)]))).toEqual({});
+  expect(faultToleranceOf(inZones('a', 'a', 'b'))).toEqual({ nodesMayFail: 1, zonesMayFail: 0 });
+  expect(faultToleranceOf(inZones('a', 'a', 'a'))).toEqual({ nodesMayFail: 1 });
+  expect(faultToleranceOf(report([node(1), down(2), down(3)]))).toEqual({});
 });
 
 describe('cluster status', () => {
@@ -231,7 +231,7 @@ describe('a report tells of loss', () => {
       const { ecc, ...rest } = node(number);
       return { ...rest, ecc: ecc && { ...ecc, lostGroups } };
     });
-    return tellsOfLoss({ ...report(nodes), map });
+    return reportsLoss({ ...report(nodes), map });
   };
 
   test('while a group waits for a decision, and until a declared loss is acknowledged; not after a cold start', () => {

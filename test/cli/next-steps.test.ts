@@ -1,7 +1,7 @@
 /** The commands that `cluster start` suggests. test/docs/code-blocks.test.ts runs them against a real cluster. */
 import { expect, test } from 'vitest';
 import { nextSteps, type StartedNode } from '../../src/cli/next-steps.js';
-import { place } from '../../src/cluster/default-layout.js';
+import { defaultNode } from '../../src/cluster/default-layout.js';
 
 interface Variant {
   readonly nodes?: number;
@@ -13,7 +13,7 @@ interface Variant {
 
 function textOf({ nodes = 5, mayFail = 2, basePort = 7100, environment = {}, changed }: Variant): string {
   const started = Array.from({ length: nodes }, (_, i): StartedNode => {
-    const { nodeId, redisListen, httpListen, sentinelListen } = place(i + 1, basePort);
+    const { nodeId, redisListen, httpListen, sentinelListen } = defaultNode(i + 1, basePort);
     return {
       nodeId,
       pid: 101 + i,

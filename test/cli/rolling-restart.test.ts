@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest';
 import type { ClusterReport, NodeReport } from '../../src/reports/cluster-report.js';
 import { absenceProblem, type RestartEvent, restartOne, restartOrder } from '../../src/cli/rolling-restart.js';
 import { reportMap } from '../../src/cluster/map-report.js';
-import { wayBack } from '../../src/cluster/redundancy.js';
+import { rejoinProgress } from '../../src/cluster/redundancy.js';
 import { applyAll, life, newMap } from '../cluster/some-maps.js';
 
 const MAP = newMap(2, 1);
@@ -136,9 +136,9 @@ test('a node that is too late for one report does not end a rolling restart', as
 
 test('the way back is the groups that the new process life is in sync in, or the log that it has applied', () => {
   const back = report(LEFT);
-  expect(wayBack(back, node(3), 0)).toEqual({ done: 3, total: 4 });
+  expect(rejoinProgress(back, node(3), 0)).toEqual({ done: 3, total: 4 });
   expect(
-    wayBack(
+    rejoinProgress(
       back,
       node(3, {
         ecc: {
@@ -159,6 +159,6 @@ test('the way back is the groups that the new process life is in sync in, or the
       0,
     ),
   ).toEqual({ done: 1, total: 4 });
-  expect(wayBack(report(undefined), node(3), 9)).toEqual({ done: 2, total: 2 });
-  expect(wayBack(report(undefined), node(3), 10)).toEqual({ done: 1, total: 2 });
+  expect(rejoinProgress(report(undefined), node(3), 9)).toEqual({ done: 2, total: 2 });
+  expect(rejoinProgress(report(undefined), node(3), 10)).toEqual({ done: 1, total: 2 });
 });

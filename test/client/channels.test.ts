@@ -7,7 +7,7 @@ import { DcacheClient } from '../../src/client/client.js';
 import { bufferCodec, jsonCodec } from '../../src/client/codec.js';
 import type { User } from '../../src/cluster/users.js';
 import { Access } from '../../src/service/access.js';
-import { TopologyNews } from '../../src/service/topology.js';
+import { TopologyUpdates } from '../../src/service/topology.js';
 import { FakeCache, NO_ADMIN } from '../support/fake-cache.js';
 import { newPubSub } from '../support/fake-pubsub.js';
 import { freePorts } from '../support/free-ports.js';
@@ -29,7 +29,7 @@ async function openNodes(count: number, access?: Access): Promise<readonly Door[
   const topology = { ...raftTopology(nodes), clusterId: 'c'.repeat(32) };
   const open = async (address: string): Promise<Door> => {
     const { service } = new FakeCache(() => Promise.reject(new Error('nobody asks')), topology, access);
-    const pubSub = newPubSub(new TopologyNews(() => topology), address);
+    const pubSub = newPubSub(new TopologyUpdates(() => topology), address);
     const server = new ClientServer(
       service,
       NO_ADMIN,

@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
 import { decideAdmission, type PeerAnswer } from '../../src/cluster/admission.js';
-import type { Speaker } from '../../src/cluster/speaker.js';
+import type { NodeIdentity } from '../../src/cluster/speaker.js';
 import { CLUSTER, founders, OTHER_CLUSTER, speaker, THREE } from './some-members.js';
 
-const answer = (other: Speaker, address = `${other.nodeId}:7200`): PeerAnswer => ({ address, speaker: other });
+const answer = (other: NodeIdentity, address = `${other.nodeId}:7200`): PeerAnswer => ({ address, speaker: other });
 
 test('alone, a first member waits and knows who is missing', () => {
   expect(decideAdmission(speaker('n2'), THREE, [])).toEqual({ type: 'wait', up: 1, needed: 2, missing: ['n1', 'n3'] });

@@ -2,8 +2,8 @@
 import { describe, expect, test } from 'vitest';
 import { applyMapCommand } from '../../src/cluster/apply-map-command.js';
 import type { ClusterMap } from '../../src/cluster/cluster-map.js';
-import type { SavedLife } from '../../src/cluster/heartbeat.js';
-import { troublesOf } from '../../src/cluster/loss-plan.js';
+import type { SavedIncarnation } from '../../src/cluster/heartbeat.js';
+import { unavailableGroupsOf } from '../../src/cluster/loss-plan.js';
 import { decodeMap, encodeMap } from '../../src/cluster/map-codec.js';
 import type { MapCommand } from '../../src/cluster/map-commands.js';
 import { planLetGo } from '../../src/cluster/map-planner.js';
@@ -20,7 +20,7 @@ const EMPTY = { incarnation: 2, leased: false };
 const WAITS = { report: { commitsWaiting: [0] } };
 
 /** The node is back in a later life with the shutdown image of its first one. */
-function backWithImage(number: number, incarnation = 2, changed: Partial<SavedLife> = {}): Changes[number] {
+function backWithImage(number: number, incarnation = 2, changed: Partial<SavedIncarnation> = {}): Changes[number] {
   const image = { group: 0, incarnation: life(number).incarnation, isJournaled: false, isPartial: false, logs: [] };
   return { incarnation, leased: false, report: { resumes: [{ ...image, ...changed }] } };
 }
@@ -70,7 +70,7 @@ describe('a departed member', () => {
 
   test('stands in for a node that was killed during the shutdown of all', () => {
     const changes = { 1: backWithImage(1), 2: EMPTY, 3: backWithImage(3) };
-    expect(troublesOf(WITHOUT_N1, observed(WITHOUT_N1, changes))).toEqual([]);
+    expect(unavailableGroupsOf(WITHOUT_N1, observed(WITHOUT_N1, changes))).toEqual([]);
     const after = groupOf(applyPlan(WITHOUT_N1, changes));
     expect(after).toMatchObject({ inSync: [life(1, 2), life(2), life(3, 2)], acting: [null, null], lossGeneration: 0 });
   });
@@ -78,7 +78,7 @@ describe('a departed member', () => {
   test('prevents a cold start until it is back without its image', () => {
     const others = { 2: EMPTY, 3: backWithImage(3) };
     expect(plan(WITHOUT_N1, { ...others, 1: SILENT })).toBeUndefined();
-    expect(troublesOf(WITHOUT_N1, observed(WITHOUT_N1, { ...others, 1: SILENT }))).toMatchObject([
+    expect(unavailableGroupsOf(WITHOUT_N1, observed(WITHOUT_N1, { ...others, 1: SILENT }))).toMatchObject([
       { over: ['n2'], silent: ['n1'], isLost: true },
     ]);
     expect(plan(WITHOUT_N1, { ...others, 1: EMPTY })?.type).toBe('cold-start');

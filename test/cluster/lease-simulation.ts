@@ -94,7 +94,7 @@ export interface Tally {
   handedBack: number;
 }
 
-function underWay({ proposals }: Leader): ReadonlySet<number> {
+function inProgress({ proposals }: Leader): ReadonlySet<number> {
   return new Set(proposals.flatMap(({ command }) => ('group' in command ? command.group : [])));
 }
 
@@ -231,7 +231,7 @@ export class LeaseSimulation {
       this.commit(leader, next.command);
     }
     if (leader.proposals.some(({ command }) => !('group' in command))) return;
-    for (const command of leader.monitor.plan(this.nowMs, underWay(leader))) {
+    for (const command of leader.monitor.plan(this.nowMs, inProgress(leader))) {
       const dueMs = Math.max(leader.proposals.at(-1)?.dueMs ?? 0, this.nowMs + this.prng.between(10, 200));
       leader.proposals = [...leader.proposals, { command, dueMs }];
     }
@@ -303,7 +303,7 @@ export class LeaseSimulation {
   private answer(leader: Leader, process: Process, heartbeat: Heartbeat): void {
     const lastLogIndex = this.log.length + leader.proposals.length;
     const { quorumContactMs } = leader;
-    const context = { nowMs: this.nowMs, quorumContactMs, lastLogIndex, underWay: underWay(leader) };
+    const context = { nowMs: this.nowMs, quorumContactMs, lastLogIndex, inProgress: inProgress(leader) };
     const reply = leader.monitor.onHeartbeat(heartbeat, context);
     if (reply === undefined) return;
     this.send(() => {

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { applyMapCommand } from '../../src/cluster/apply-map-command.js';
-import { previewLosses, troublesOf } from '../../src/cluster/loss-plan.js';
+import { previewLosses, unavailableGroupsOf } from '../../src/cluster/loss-plan.js';
 import { groupOf, life, lives, newMap, node, nodes } from './some-maps.js';
 import { NOW, observe, TIMINGS, planMapChange } from './some-observations.js';
 
@@ -12,32 +12,32 @@ const accepted = { acceptedLosses: [{ group: 0, epoch: 1 }] };
 
 describe('a group', () => {
   test('is in no trouble while k of its members are up', () => {
-    expect(troublesOf(MAP, observe(MAP, 5, { 1: SILENT, 2: ANEW }))).toEqual([]);
+    expect(unavailableGroupsOf(MAP, observe(MAP, 5, { 1: SILENT, 2: ANEW }))).toEqual([]);
   });
 
   test('is in trouble, and not lost, while enough of those who do not answer may return', () => {
-    expect(troublesOf(MAP, observe(MAP, 5, { 1: SILENT, 2: SILENT, 4: ANEW }))).toEqual([
+    expect(unavailableGroupsOf(MAP, observe(MAP, 5, { 1: SILENT, 2: SILENT, 4: ANEW }))).toEqual([
       { group: 0, epoch: 1, over: [node(4)], silent: [node(1), node(2)], isLost: false },
     ]);
   });
 
   test('is lost once too few are up or may return', () => {
-    const [trouble] = troublesOf(MAP, observe(MAP, 5, { 1: ANEW, 2: ANEW, 4: ANEW }));
+    const [trouble] = unavailableGroupsOf(MAP, observe(MAP, 5, { 1: ANEW, 2: ANEW, 4: ANEW }));
     expect(trouble).toEqual({ group: 0, epoch: 1, over: [node(1), node(2), node(4)], silent: [], isLost: true });
   });
 
   test('is lost as well when those who do not answer were removed from the cluster', () => {
     const changes = { 1: SILENT, 2: SILENT, 4: SILENT };
-    expect(troublesOf(MAP, observe(MAP, 5, changes))[0]?.isLost).toBe(false);
+    expect(unavailableGroupsOf(MAP, observe(MAP, 5, changes))[0]?.isLost).toBe(false);
     const members = nodes(5).filter((id) => id === node(3) || id === node(5));
-    expect(troublesOf(MAP, observe(MAP, 5, changes, { members }))[0]?.isLost).toBe(true);
+    expect(unavailableGroupsOf(MAP, observe(MAP, 5, changes, { members }))[0]?.isLost).toBe(true);
   });
 
   test('needs no more members than a declared loss has left', () => {
     const survivors = [life(3), life(5)];
     const after = applyMapCommand(MAP, { type: 'accept-loss', group: 0, epoch: 1, survivors, beginners: [] }, 9);
-    expect(troublesOf(after, observe(after, 5, { 1: ANEW, 2: ANEW, 4: ANEW }))).toEqual([]);
-    expect(troublesOf(after, observe(after, 5, { 3: ANEW }))[0]?.isLost).toBe(true);
+    expect(unavailableGroupsOf(after, observe(after, 5, { 1: ANEW, 2: ANEW, 4: ANEW }))).toEqual([]);
+    expect(unavailableGroupsOf(after, observe(after, 5, { 3: ANEW }))[0]?.isLost).toBe(true);
   });
 });
 
@@ -125,7 +125,7 @@ describe('a group that is damaged', () => {
 
   test('counts as lost while all its members are up, though it is in no trouble; nobody would leave', () => {
     const observed = observe(MAP, 5, { 4: told() });
-    expect(troublesOf(MAP, observed)).toEqual([]);
+    expect(unavailableGroupsOf(MAP, observed)).toEqual([]);
     expect(previewLosses(MAP, observed)).toEqual([
       {
         ...{ group: 0, epoch: 1, over: [], silent: [], isLost: true, missing: [] },

@@ -7,7 +7,7 @@ import {
   learnersOf,
   membersOf,
   neededMembers,
-  placeOf,
+  shardPositionOf,
   primaryOf,
   roleIn,
   type ClusterMap,
@@ -129,7 +129,7 @@ function expectSound(group: Group, k: number): void {
   const named = [...inSync, ...joining].map(({ nodeId }) => nodeId);
   expect(new Set(named).size).toBe(named.length);
   for (const list of [inSync, joining]) {
-    const places = list.map(({ nodeId }) => placeOf(group, nodeId));
+    const places = list.map(({ nodeId }) => shardPositionOf(group, nodeId));
     expect(places).toEqual(places.toSorted((a, b) => a - b));
     expect(places).not.toContain(-1);
   }

@@ -25,7 +25,7 @@ test('while all is well nothing is planned', () => {
 test('a group that is about to change is left alone', () => {
   const map = newMap(3, 2);
   const observed = observe(map, 5, { 1: DEAD });
-  const planned = (...underWay: number[]): unknown => planMapChange(map, observed, new Set(underWay));
+  const planned = (...inProgress: number[]): unknown => planMapChange(map, observed, new Set(inProgress));
   expect(planned()).toEqual(remove(1));
   expect(planned(0)).toMatchObject({ type: 'remove', group: 1 });
   expect(planned(0, 1, 2, 3, 4)).toBeUndefined();

@@ -2,8 +2,8 @@ import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { applyMapCommand } from '../../src/cluster/apply-map-command.js';
 import type { ClusterMap, Group } from '../../src/cluster/cluster-map.js';
-import type { PlaceLoad } from '../../src/cluster/heartbeat.js';
-import { planEmptying, planMove, whyItMoves } from '../../src/cluster/move-plan.js';
+import type { PositionLoad } from '../../src/cluster/heartbeat.js';
+import { planEmptying, planMove, moveReason } from '../../src/cluster/move-plan.js';
 import type { Observations } from '../../src/cluster/observations.js';
 import { applyAll, groupOf, life, newMap, node, nodes } from './some-maps.js';
 import { NOW, observe } from './some-observations.js';
@@ -87,7 +87,7 @@ function loadsOf(
   count: number,
   bytesOf: (group: number, position: number) => number,
 ): Parameters<typeof observe>[2] {
-  const loads = (nodeId: Group['holders'][number]): readonly PlaceLoad[] =>
+  const loads = (nodeId: Group['holders'][number]): readonly PositionLoad[] =>
     groups.flatMap(({ id: group, holders }) =>
       holders.flatMap((holder, position) =>
         holder === nodeId ? [{ group, bytes: bytesOf(group, position) * 2 ** 20, processor: 0 }] : [],
@@ -136,7 +136,7 @@ test('people are told why a place moves', () => {
     const reports = Object.fromEntries(zones.map((zone, i) => [i + 1, { report: { zone } }]));
     const observed = observe(map, 6, reports, { members: nodes(6), clusterVersion: 2, ...changed });
     const move = planMove(map, observed);
-    return move?.type === 'begin-move' ? whyItMoves(map, observed, move) : 'nothing moves';
+    return move?.type === 'begin-move' ? moveReason(map, observed, move) : 'nothing moves';
   };
   expect(why({})).toBe('n1 bears as much as 5 usual places, n6 0');
   expect(why({ emptying: new Set([node(2)]) })).toBe('n2 is to be removed');

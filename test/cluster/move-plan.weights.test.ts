@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import type { PlaceLoad } from '../../src/cluster/heartbeat.js';
-import { placeWeights } from '../../src/cluster/move-plan.js';
+import type { PositionLoad } from '../../src/cluster/heartbeat.js';
+import { positionWeights } from '../../src/cluster/move-plan.js';
 import { newMap } from './some-maps.js';
 import { observe } from './some-observations.js';
 
@@ -9,14 +9,14 @@ const MAP = newMap(2, 1);
 
 /** Of the places of group 0, when all places cost what is usual but those of n1, n2 and n3 there. */
 function weightsOf(
-  usual: Omit<PlaceLoad, 'group'>,
-  ...others: readonly Partial<PlaceLoad>[]
+  usual: Omit<PositionLoad, 'group'>,
+  ...others: readonly Partial<PositionLoad>[]
 ): readonly (readonly number[])[] {
   const reports = [1, 2, 3].map((number) => {
     const loads = MAP.groups.map(({ id: group }) => ({ ...usual, group, ...(group === 0 ? others[number - 1] : {}) }));
     return [number, { report: { loads } }] as const;
   });
-  const weightOf = placeWeights(MAP, observe(MAP, 3, Object.fromEntries(reports)));
+  const weightOf = positionWeights(MAP, observe(MAP, 3, Object.fromEntries(reports)));
   return MAP.groups.map(({ id, holders }) => holders.map((_, position) => weightOf(id, position)));
 }
 

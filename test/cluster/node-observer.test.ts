@@ -2,7 +2,7 @@ import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { EMPTY_MAP, sameMember, type GroupMember } from '../../src/cluster/cluster-map.js';
 import type { DataReport } from '../../src/cluster/heartbeat.js';
-import { troublesOf } from '../../src/cluster/loss-plan.js';
+import { unavailableGroupsOf } from '../../src/cluster/loss-plan.js';
 import { planLetGo } from '../../src/cluster/map-planner.js';
 import { NodeObserver } from '../../src/cluster/node-observer.js';
 import { CALM_MS, planHandOver } from '../../src/cluster/planned-hand-over.js';
@@ -36,7 +36,7 @@ const hear = (to: NodeObserver, member = life(1), nowMs = NOW, sequence = 1, rep
     nowMs,
     quorumContactMs: nowMs,
     lastLogIndex: 7,
-    underWay: NONE,
+    inProgress: NONE,
   });
 
 /** The first heartbeat of a life after it has been answered. */
@@ -45,7 +45,7 @@ const hearAnswered = (to: NodeObserver, member: GroupMember, nowMs = NOW, term =
     nowMs,
     quorumContactMs: nowMs,
     lastLogIndex: 7,
-    underWay: new Set(),
+    inProgress: new Set(),
   });
 
 const hearAll = (to: NodeObserver, nowMs: number, reports: Readonly<Record<number, Partial<DataReport>>> = {}) =>
@@ -124,7 +124,7 @@ test('an answer to news says what the planner would say at that moment', () => {
         const reply = hear(listening, member, nowMs, nowMs, report);
         if (!isNews) continue;
         const observed = { ...listening.observations(nowMs), asked };
-        expect(reply?.troubles).toEqual(troublesOf(map, observed));
+        expect(reply?.troubles).toEqual(unavailableGroupsOf(map, observed));
         expect(reply?.handOver).toEqual(planHandOver(map, observed, member));
         const letGo = planLetGo(map, observed).filter((request) => sameMember(request.member, member));
         expect(reply?.letGo).toEqual(expect.arrayContaining(letGo.map(({ group, epoch }) => ({ group, epoch }))));

@@ -3,7 +3,7 @@ import { reportMap } from '../../src/cluster/map-report.js';
 import {
   committedIn,
   isBack,
-  isWhole,
+  isFullyRedundant,
   removedHolders,
   type ReportedCluster,
   type ReportedNode,
@@ -32,9 +32,9 @@ const cluster = (
 
 describe('a cluster is whole', () => {
   test('when all nodes are in sync and lead what is theirs, or vote and have applied what there was', () => {
-    expect(isWhole(cluster(MAP))).toBe(true);
-    expect(isWhole(cluster(undefined), 9)).toBe(true);
-    expect(isWhole(cluster(undefined), 10)).toBe(false);
+    expect(isFullyRedundant(cluster(MAP))).toBe(true);
+    expect(isFullyRedundant(cluster(undefined), 9)).toBe(true);
+    expect(isFullyRedundant(cluster(undefined), 10)).toBe(false);
   });
 
   test.each<[string, ReportedCluster | undefined]>([
@@ -48,7 +48,7 @@ describe('a cluster is whole', () => {
     ['the groups have not been created', { ...cluster(MAP), map: { k: 0, m: 0, mapIndex: 3, groups: [] } }],
     ['a holder was taken out of the cluster', { ...cluster(MAP), nodes: [node(1), node(2)] }],
   ])('not while %s', (_, seen) => {
-    expect(isWhole(seen)).toBe(false);
+    expect(isFullyRedundant(seen)).toBe(false);
   });
 
   test('not while somebody else leads what a node holds', () => {
@@ -61,7 +61,7 @@ describe('a cluster is whole', () => {
     }));
     const led = { ...whole, map: whole.map && { ...whole.map, groups: groups ?? [] } };
     expect(led.nodes.every((each) => isBack(led, each))).toBe(true);
-    expect(isWhole(led)).toBe(false);
+    expect(isFullyRedundant(led)).toBe(false);
   });
 });
 

@@ -4,7 +4,7 @@ import { EMPTY_MAP, type ClusterMap } from '../../src/cluster/cluster-map.js';
 import type { MapCommand } from '../../src/cluster/map-commands.js';
 import { NEWEST_CLUSTER_VERSION } from '../../src/cluster/cluster-version.js';
 import { defaultGroups } from '../../src/cluster/default-layout.js';
-import { placesHeld } from '../../src/cluster/places.js';
+import { shardPositionsHeld } from '../../src/cluster/places.js';
 import { planReplacement } from '../../src/cluster/replacement-plan.js';
 import { applyAll, groupOf, life, lives, newMap, node, nodes } from './some-maps.js';
 import { NOW, observe, planMapChange, TIMINGS } from './some-observations.js';
@@ -126,7 +126,7 @@ function replaceAll(map: ClusterMap, count: number, changes: Changes, removed: r
 }
 
 const placesOfAll = (map: ClusterMap) =>
-  Object.fromEntries([...placesHeld(map.groups)].sort(([a], [b]) => (a < b ? -1 : 1)));
+  Object.fromEntries([...shardPositionsHeld(map.groups)].sort(([a], [b]) => (a < b ? -1 : 1)));
 
 /** RS(3, 2) with seven groups on n1 to n7, each begun one node further. */
 const WIDE = applyMapCommand(

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { applyMapCommand } from '../../src/cluster/apply-map-command.js';
-import { troublesOf } from '../../src/cluster/loss-plan.js';
+import { unavailableGroupsOf } from '../../src/cluster/loss-plan.js';
 import { type MapCommand, SPARED, type Succession } from '../../src/cluster/map-commands.js';
 import { decodeMap, encodeMap } from '../../src/cluster/map-codec.js';
 import { planLetGo } from '../../src/cluster/map-planner.js';
@@ -61,7 +61,9 @@ describe('heirs', () => {
   });
 
   test('that are down again have lost nothing', () => {
-    expect(troublesOf(MAP, observe(MAP, 5, heirs([1, 2, 3], SILENT)))).toMatchObject([{ over: [], isLost: false }]);
+    expect(unavailableGroupsOf(MAP, observe(MAP, 5, heirs([1, 2, 3], SILENT)))).toMatchObject([
+      { over: [], isLost: false },
+    ]);
   });
 
   test('are put in before a loss is declared, so that what they have stays', () => {

@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import type { ClusterMap } from '../../src/cluster/cluster-map.js';
 import type { SavedLog } from '../../src/cluster/heartbeat.js';
-import { troublesOf } from '../../src/cluster/loss-plan.js';
+import { unavailableGroupsOf } from '../../src/cluster/loss-plan.js';
 import type { Observations } from '../../src/cluster/observations.js';
 import { applyAll, life, newMap, nodes } from './some-maps.js';
 import { observe, planMapChange } from './some-observations.js';
@@ -57,5 +57,5 @@ test('without all data holders the group waits for an operator instead of starti
   const map = applyAll(MAP, [{ type: 'remove', group: 0, epoch: 1, member: life(1) }]);
   const observed = restored([at(5), at(10), at(30)], false, map);
   expect(planMapChange(map, observed)?.type).not.toBe('cold-start');
-  expect(troublesOf(map, observed)).toMatchObject([{ isLost: true }]);
+  expect(unavailableGroupsOf(map, observed)).toMatchObject([{ isLost: true }]);
 });

@@ -3,7 +3,7 @@ import fc from 'fast-check';
 import type { ClusterId, NodeId, RaftId } from '../../src/base/ids.js';
 import type { Member, MemberCommand, Members } from '../../src/cluster/members.js';
 import { NEWEST_CLUSTER_VERSION } from '../../src/cluster/cluster-version.js';
-import { foundersDigest, PEER_PROTOCOL, type Founder, type Speaker } from '../../src/cluster/speaker.js';
+import { foundersDigest, PEER_PROTOCOL, type Founder, type NodeIdentity } from '../../src/cluster/speaker.js';
 
 export const CLUSTER = '0123456789abcdef0123456789abcdef' as ClusterId;
 export const OTHER_CLUSTER = 'fedcba9876543210fedcba9876543210' as ClusterId;
@@ -36,7 +36,7 @@ export const THREE = founders('n1', 'n2', 'n3');
 let nextIncarnation = 1;
 
 /** A node without a place, of the founders n1, n2, n3, with changes. */
-export function speaker(nodeId: string, changed: Partial<Speaker> = {}): Speaker {
+export function speaker(nodeId: string, changed: Partial<NodeIdentity> = {}): NodeIdentity {
   return {
     nodeId: nodeId as NodeId,
     raftId: 0,

@@ -1,13 +1,13 @@
 import { describe, expect, test } from 'vitest';
 import fc from 'fast-check';
 import { MalformedBytes } from '../../src/base/byte-reader.js';
-import { mostBlockBytes, PreparedDictionary, readBlock, writeBlock } from '../../src/compression/lz-block.js';
+import { maxBlockBytes, PreparedDictionary, readBlock, writeBlock } from '../../src/compression/lz-block.js';
 
 const NO_DICTIONARY = new PreparedDictionary(new Uint8Array());
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 
 function blockOf(value: Uint8Array, dictionary: PreparedDictionary): Uint8Array {
-  const target = new Uint8Array(3 + mostBlockBytes(value.length));
+  const target = new Uint8Array(3 + maxBlockBytes(value.length));
   return target.slice(3, writeBlock(value, dictionary, target, 3));
 }
 

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { delimiter, join } from 'node:path';
 import ts from 'typescript';
 import { beforeAll, describe, expect, test } from 'vitest';
-import { place } from '../../src/cluster/default-layout.js';
+import { defaultNode } from '../../src/cluster/default-layout.js';
 import { fetchClusterReport } from '../../src/grpc/cluster-client.js';
 import { clientDialer } from '../../src/security/client-dialer.js';
 import { takeDefaultPorts } from '../process/default-places.js';
@@ -178,7 +178,7 @@ describe('the quickstart', () => {
     try {
       await client.says('and waiting');
       const [, port] = /connected to (\d+)/.exec(client.stdout) ?? [];
-      const { nodes } = await fetchClusterReport(place(1).clientListen, PATIENCE_MS, clientDialer({}));
+      const { nodes } = await fetchClusterReport(defaultNode(1).clientListen, PATIENCE_MS, clientDialer({}));
       const master = nodes.find(({ redisAddress }) => redisAddress === `127.0.0.1:${port}`);
       process.kill(master?.pid ?? expect.fail(`no node has port ${port}`), 'SIGKILL');
       await cluster.says(`${master?.nodeId} was ended by SIGKILL`);

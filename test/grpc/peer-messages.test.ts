@@ -1,12 +1,12 @@
 import { expect, test } from 'vitest';
-import { readJoinAnswer, readSpeaker, writeJoinAnswer } from '../../src/grpc/peer-messages.js';
+import { readJoinAnswer, readNodeIdentity, writeJoinAnswer } from '../../src/grpc/peer-messages.js';
 import type { JoinAnswer } from '../../src/actors/control/ports.js';
 import type { RaftId } from '../../src/base/ids.js';
 import { CLUSTER, speaker } from '../cluster/some-members.js';
 
 test('a speaker is taken as it is', () => {
   const other = speaker('n1', { raftId: 4, clusterId: CLUSTER });
-  expect(readSpeaker({ ...other })).toEqual(other);
+  expect(readNodeIdentity({ ...other })).toEqual(other);
 });
 
 test.each([
@@ -17,7 +17,7 @@ test.each([
   ['an address without end', { clientAddress: 'x'.repeat(10_000) }, 'an address or id is too long'],
 ])('%s is refused', (_, changed, message) => {
   const wire = changed === undefined ? undefined : { ...speaker('n1'), ...changed };
-  expect(() => readSpeaker(wire)).toThrow(expect.objectContaining({ code: 'INVALID_ARGUMENT', message }));
+  expect(() => readNodeIdentity(wire)).toThrow(expect.objectContaining({ code: 'INVALID_ARGUMENT', message }));
 });
 
 test.each<JoinAnswer>([

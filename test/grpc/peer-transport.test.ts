@@ -12,7 +12,7 @@ import { DcacheError } from '../../src/base/errors.js';
 import { NULL_LOGGER } from '../../src/base/log.js';
 import type { NodeId } from '../../src/base/ids.js';
 import type { Heartbeat, HeartbeatReply } from '../../src/cluster/heartbeat.js';
-import type { Speaker } from '../../src/cluster/speaker.js';
+import type { NodeIdentity } from '../../src/cluster/speaker.js';
 import type { PeerMessage } from '../../src/raft/messages.js';
 import { life } from '../cluster/some-maps.js';
 import { speaker } from '../cluster/some-members.js';
@@ -66,12 +66,12 @@ class Peer implements PeerHandler {
     await this.server.close();
   }
 
-  speaker(): Speaker {
+  speaker(): NodeIdentity {
     const { raftId, clusterVersion } = this;
     return speaker(`n${raftId}`, { raftId, clusterVersion, newestVersion, incarnation: raftId });
   }
 
-  admitSpeaker(): void {
+  admitPeer(): void {
     if (this.refuses !== undefined) throw this.refuses;
   }
 
@@ -83,7 +83,7 @@ class Peer implements PeerHandler {
     this.control.push({ from, message });
   }
 
-  onJoinRequest(_speaker: Speaker, replaces: boolean): Promise<JoinAnswer> {
+  onJoinRequest(_speaker: NodeIdentity, replaces: boolean): Promise<JoinAnswer> {
     this.joinsToReplace.push(replaces);
     return Promise.resolve(this.joinAnswer);
   }

@@ -6,13 +6,13 @@ import { DcacheError } from '../../src/base/errors.js';
 import type { NodeId } from '../../src/base/ids.js';
 import { NULL_LOGGER } from '../../src/base/log.js';
 import { NEWEST_CLUSTER_VERSION } from '../../src/cluster/cluster-version.js';
-import { PEER_PROTOCOL, type Speaker } from '../../src/cluster/speaker.js';
+import { PEER_PROTOCOL, type NodeIdentity } from '../../src/cluster/speaker.js';
 import type { PeerMessage } from '../../src/raft/messages.js';
 import { EMPTY_CONF_STATE } from '../../src/raft/types.js';
 import { waitFor } from '../support/wait-for.js';
 
 const MIB = 1024 * 1024;
-const speaker = (raftId: number): Speaker => ({
+const speaker = (raftId: number): NodeIdentity => ({
   nodeId: `n${raftId}` as NodeId,
   raftId,
   clusterId: '0123456789abcdef0123456789abcdef',
@@ -41,7 +41,7 @@ class Peer implements PeerHandler {
     this.raftId = raftId;
   }
 
-  speaker(): Speaker {
+  speaker(): NodeIdentity {
     return speaker(this.raftId);
   }
 
@@ -61,7 +61,7 @@ class Peer implements PeerHandler {
   }
 
   onJoinRequest = (): Promise<never> => Promise.reject(new DcacheError('NO_LEADER', 'not here'));
-  admitSpeaker(): void {}
+  admitPeer(): void {}
   onControl(): void {}
   onPeerConnected(): void {}
   onRefusedByPeer(): void {}

@@ -16,7 +16,7 @@ test.each([
   const interpreter = new Interpreter();
   const script = interpreter.compile(SUM + text);
   const expected = interpreter.run(script, BOUNDS);
-  const turns = interpreter.runInTurns(script, BOUNDS, 0);
+  const turns = interpreter.runTimeSliced(script, BOUNDS, 0);
   let [turn, pauses] = [turns.next(), 0];
   for (; turn.done !== true; turn = turns.next()) pauses++;
   expect(turn.value).toBe(expected);

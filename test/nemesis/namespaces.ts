@@ -10,7 +10,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import type { LinkCondition } from '../../src/bench/cluster/link-flow.js';
 import type { ClusterNetwork } from '../../src/bench/cluster/network.js';
-import type { NodePlace } from '../../src/bench/cluster/node-place.js';
+import type { NodeAddresses } from '../../src/bench/cluster/node-place.js';
 import { NodeProcess } from '../../src/bench/cluster/node-process.js';
 import { until } from '../support/until.js';
 import type { FaultKind } from './faults.js';
@@ -50,11 +50,11 @@ export class NamespaceNetwork implements ClusterNetwork {
     this.logFolder = logFolder;
   }
 
-  hostsOf(number: number): Pick<NodePlace, 'host' | 'advertisedHost'> {
+  hostsOf(number: number): Pick<NodeAddresses, 'host' | 'advertisedHost'> {
     return { host: addressOf(number), advertisedHost: addressOf(number) };
   }
 
-  async open(places: readonly NodePlace[]): Promise<void> {
+  async open(places: readonly NodeAddresses[]): Promise<void> {
     await ip('link', 'set', 'lo', 'up');
     await ip('link', 'add', SWITCH, 'type', 'bridge');
     await ip('addr', 'add', SWITCH_ADDRESS, 'dev', SWITCH);

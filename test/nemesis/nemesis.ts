@@ -28,7 +28,7 @@ const FIRST_FAULT_MS = 120_000;
 const STOP_BOUND_MS = 60_000;
 const RESTART_WAIT = '90s';
 
-export interface NemesisParts {
+export interface NemesisDeps {
   readonly cluster: SpawnedCluster;
   /** Nodes that may be away at once. */
   readonly tolerated: number;
@@ -51,7 +51,7 @@ export class Nemesis {
   readonly counts = new Map<FaultKind, number>();
   /** Faults that may cost messages between nodes that live. That a node ends is none: its clients know. */
   readonly disturbances: Disturbance[] = [];
-  private readonly parts: NemesisParts;
+  private readonly deps: NemesisDeps;
   private readonly budget: Budget;
   private readonly nodes: readonly string[];
   /** Nodes whose process is down or paused on purpose, and directions of links ("n1>n2") that are disturbed. */
@@ -63,10 +63,10 @@ export class Nemesis {
   private watching = false;
   private lookedAtMs = 0;
 
-  constructor(parts: NemesisParts) {
-    this.parts = parts;
-    this.budget = new Budget(parts.tolerated);
-    this.nodes = parts.cluster.nodeIds;
+  constructor(deps: NemesisDeps) {
+    this.deps = deps;
+    this.budget = new Budget(deps.tolerated);
+    this.nodes = deps.cluster.nodeIds;
   }
 
   /** Strikes until the time is over, then mends everything. Rejects with a Finding when a node has ended by itself. */
@@ -89,7 +89,7 @@ export class Nemesis {
         const fault = drawFault(ofStrike, kinds, { nodes: this.nodes, suffering: this.budget.suffering });
         const charges = await this.afford(fault, Math.min(endMs(), performance.now() + PATIENCE_MS));
         if (charges === undefined) continue;
-        done.push(this.carryOut(fault, charges, ofStrike).catch((error: unknown) => void failures.push(error)));
+        done.push(this.execute(fault, charges, ofStrike).catch((error: unknown) => void failures.push(error)));
       }
       await Promise.all(done);
     } finally {
@@ -101,7 +101,7 @@ export class Nemesis {
   /** Throws a Finding when a node has ended that was not to. */
   async checkNodes(): Promise<void> {
     for (const nodeId of this.nodes) {
-      const node = this.parts.cluster.processOf(nodeId);
+      const node = this.deps.cluster.processOf(nodeId);
       if (this.down.has(nodeId) || node.running) continue;
       throw new Finding('defect', `${nodeId} ${await node.ended}. It said last:\n${node.tail()}`);
     }
@@ -149,13 +149,13 @@ export class Nemesis {
     }
   }
 
-  private async carryOut(fault: Fault, charges: readonly Charge[], prng: Prng): Promise<void> {
+  private async execute(fault: Fault, charges: readonly Charge[], prng: Prng): Promise<void> {
     const claims = this.claimsOf(fault);
     for (const claim of claims) this.busy.add(claim);
     this.underWay++;
     this.struck++;
     this.counts.set(fault.kind, (this.counts.get(fault.kind) ?? 0) + 1);
-    this.parts.tell(describeFault(fault));
+    this.deps.tell(describeFault(fault));
     const nodes = 'link' in fault ? fault.link : 'node' in fault ? [fault.node] : [];
     const disturbance = { nodes, fromMs: performance.now(), untilMs: Infinity };
     if (nodes.length > 0 && fault.kind !== 'kill' && fault.kind !== 'stop') this.disturbances.push(disturbance);
@@ -167,11 +167,11 @@ export class Nemesis {
       for (const claim of claims) this.busy.delete(claim);
       for (const charge of charges) this.budget.mended(charge, performance.now());
     }
-    if (fault.kind !== 'reset') this.parts.tell(`${describeFault(fault)}: over`);
+    if (fault.kind !== 'reset') this.deps.tell(`${describeFault(fault)}: over`);
   }
 
   private async doAndMend(fault: Fault, prng: Prng): Promise<void> {
-    const { cluster } = this.parts;
+    const { cluster } = this.deps;
     switch (fault.kind) {
       case 'kill':
         return this.whileDown([fault.node], fault.ms, () => cluster.processOf(fault.node).kill());
@@ -203,7 +203,7 @@ export class Nemesis {
   }
 
   private async disturb(fault: LinkFault, prng: Prng): Promise<void> {
-    const { network } = this.parts.cluster;
+    const { network } = this.deps.cluster;
     await begin(network, fault, this.nodes, prng);
     await pause(fault.ms);
     await end(network, fault, this.nodes);
@@ -215,13 +215,13 @@ export class Nemesis {
     await pause(ms);
     for (const node of nodes) {
       // One that was about to restart by itself may have done so.
-      if (!this.parts.cluster.processOf(node).running) this.parts.cluster.startNode(node);
+      if (!this.deps.cluster.processOf(node).running) this.deps.cluster.startNode(node);
       this.down.delete(node);
     }
   }
 
   private async stopCleanly(nodeId: string): Promise<void> {
-    const node = this.parts.cluster.processOf(nodeId);
+    const node = this.deps.cluster.processOf(nodeId);
     node.signal('SIGTERM');
     let timer: NodeJS.Timeout | undefined;
     const patience = new Promise<undefined>((resolve) => {
@@ -237,7 +237,7 @@ export class Nemesis {
   }
 
   private async restartAll(): Promise<void> {
-    const { cluster, logFolder } = this.parts;
+    const { cluster, logFolder } = this.deps;
     const { struck } = this;
     const endpoints = cluster.endpoints.join(',');
     const args = ['cluster', 'restart', '--endpoints', endpoints, '--wait', RESTART_WAIT];
@@ -246,7 +246,7 @@ export class Nemesis {
     const how = await restart.ended;
     if (restart.exitCode === 0) return;
     // Refused for what another fault has done to a node; that is as it should be.
-    if (this.struck > struck) return this.parts.tell(`rolling-restart ${how}: ${restart.tail()}`);
+    if (this.struck > struck) return this.deps.tell(`rolling-restart ${how}: ${restart.tail()}`);
     throw new Finding('stuck', `\`dcache cluster restart\` ${how}, with no other fault under way:\n${restart.tail()}`);
   }
 
@@ -265,7 +265,7 @@ export class Nemesis {
   private async look(): Promise<void> {
     const askedAtMs = performance.now();
     this.lookedAtMs = askedAtMs;
-    const report = await this.parts.cluster.report(this.budget.afflicted);
+    const report = await this.deps.cluster.report(this.budget.afflicted);
     if (report === undefined || report.nodes.length < this.nodes.length) return;
     const away = report.nodes.filter((node) => !isBack(report, node)).map(({ nodeId }) => nodeId);
     this.budget.observe(away, askedAtMs);

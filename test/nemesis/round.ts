@@ -41,7 +41,7 @@ export interface RoundPlan {
   readonly historyFile: string;
 }
 
-export interface RoundParts {
+export interface RoundDeps {
   readonly cluster: SpawnedCluster;
   readonly protocol: Protocol;
   /** Whether there are publishers and subscribers too. */
@@ -83,8 +83,8 @@ export function drawRound(
 }
 
 /** Rejects with a Finding, or an error of this program. */
-export async function playRound(plan: RoundPlan, parts: RoundParts): Promise<RoundReport> {
-  const { cluster, protocol, kept, tell } = parts;
+export async function playRound(plan: RoundPlan, deps: RoundDeps): Promise<RoundReport> {
+  const { cluster, protocol, kept, tell } = deps;
   const file = openSync(plan.historyFile, 'w');
   writeSync(file, `${historyHeader(kvCodec.model)}\n`);
   const recorder = new HistoryRecorder<KvInput, KvResult>((event) => void writeSync(file, `${historyLine(event)}\n`));
@@ -99,12 +99,12 @@ export async function playRound(plan: RoundPlan, parts: RoundParts): Promise<Rou
   // Another one, that knows nothing of what the others have seen.
   const reader = connect(rotated(cluster.endpoints, plan.number), losses);
   const ports = cluster.nodeIds.map((node, i) => [node, cluster.redisEndpoints[i] ?? ''] as const);
-  const channels = new ChannelClients(new Map(parts.hasChannels ? ports : []), `r${plan.number} news `);
+  const channels = new ChannelClients(new Map(deps.hasChannels ? ports : []), `r${plan.number} news `);
   try {
     const prng = new Prng(plan.seed);
     const parameters = drawWorkload(prng);
     const workload = new Workload(parameters, { ...access, clients, recorder, prng, prefix: `r${plan.number}` });
-    const striking = strikeWhileAnswered(plan, parts, workload);
+    const striking = strikeWhileAnswered(plan, deps, workload);
     const outcome = await striking.then(
       () => undefined,
       (error: unknown) => ({ error }),
@@ -113,7 +113,7 @@ export async function playRound(plan: RoundPlan, parts: RoundParts): Promise<Rou
     await channels.stop();
     if (outcome !== undefined) throw outcome.error;
     const mendedAtMs = performance.now();
-    await untilWhole(parts);
+    await untilWhole(deps);
     const wholeAfterMs = performance.now() - mendedAtMs;
     if (!ended) throw new Finding('stuck', 'requests of the client library have not ended long after their timeouts');
     const keys = new Set(recorder.operations().map(({ key }) => key));
@@ -121,7 +121,7 @@ export async function playRound(plan: RoundPlan, parts: RoundParts): Promise<Rou
     await kept.check(reader, SAMPLE);
     const operations = recorder.operations();
     const { undecided } = judge(operations);
-    const messages = judgeChannels(channels, parts.nemesis, `${plan.historyFile}.messages.json`);
+    const messages = judgeChannels(channels, deps.nemesis, `${plan.historyFile}.messages.json`);
     if (losses.length > 0) throw new Finding('violation', `a client was told of a loss: ${losses[0]}`);
     keepWhatIsSettled(operations, kept);
     await kept.forgetOldest(reader);
@@ -158,7 +158,7 @@ function judgeChannels(
 }
 
 /** Rejects with a Finding when nobody is answered for too long. */
-async function strikeWhileAnswered(plan: RoundPlan, { nemesis }: RoundParts, workload: Workload): Promise<void> {
+async function strikeWhileAnswered(plan: RoundPlan, { nemesis }: RoundDeps, workload: Workload): Promise<void> {
   const untilMs = performance.now() + plan.faultMs;
   let timer: NodeJS.Timeout | undefined;
   const stalled = new Promise<never>((_, reject) => {
@@ -176,7 +176,7 @@ async function strikeWhileAnswered(plan: RoundPlan, { nemesis }: RoundParts, wor
   }
 }
 
-async function untilWhole({ cluster, nemesis, wholeBoundMs }: RoundParts): Promise<void> {
+async function untilWhole({ cluster, nemesis, wholeBoundMs }: RoundDeps): Promise<void> {
   try {
     await cluster.untilWhole(wholeBoundMs);
   } catch (error) {

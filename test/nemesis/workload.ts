@@ -46,7 +46,7 @@ export function drawWorkload(prng: Prng): WorkloadParameters {
   };
 }
 
-export interface WorkloadParts {
+export interface WorkloadDeps {
   readonly clients: readonly Asker[];
   /** Of all nodes. */
   readonly endpoints: readonly string[];
@@ -65,7 +65,7 @@ export class Workload {
   /** Failures by their codes. */
   readonly failures = new Map<string, number>();
   private readonly parameters: WorkloadParameters;
-  private readonly parts: WorkloadParts;
+  private readonly deps: WorkloadDeps;
   private readonly versions = new Map<string, number>();
   private readonly lanes: Promise<void>[];
   private lastDoneMs = performance.now();
@@ -74,13 +74,13 @@ export class Workload {
   private stopped = false;
 
   /** Starts at once; the clients are used in turn. */
-  constructor(parameters: WorkloadParameters, parts: WorkloadParts) {
+  constructor(parameters: WorkloadParameters, deps: WorkloadDeps) {
     this.parameters = parameters;
-    this.parts = parts;
+    this.deps = deps;
     const { lanes, visitors } = parameters;
     this.lanes = [
-      ...Array.from({ length: lanes }, (_, lane) => this.work(lane, parts.prng.fork())),
-      ...Array.from({ length: visitors }, (_, visitor) => this.visit(visitor, parts.prng.fork())),
+      ...Array.from({ length: lanes }, (_, lane) => this.work(lane, deps.prng.fork())),
+      ...Array.from({ length: visitors }, (_, authContext) => this.visit(authContext, deps.prng.fork())),
     ];
   }
 
@@ -108,7 +108,7 @@ export class Workload {
   }
 
   private async work(lane: number, prng: Prng): Promise<void> {
-    const { clients, recorder } = this.parts;
+    const { clients, recorder } = this.deps;
     const client = clients[lane % clients.length];
     if (client === undefined) throw new RangeError('a workload needs a client');
     while (!this.stopped) {
@@ -122,11 +122,11 @@ export class Workload {
   }
 
   /** Only what a node knows by itself sends such a client elsewhere: it would believe one that has been taken out without noticing. */
-  private async visit(visitor: number, prng: Prng): Promise<void> {
-    const { connect, endpoints, recorder } = this.parts;
+  private async visit(authContext: number, prng: Prng): Promise<void> {
+    const { connect, endpoints, recorder } = this.deps;
     while (!this.stopped) {
       const client = connect([prng.pick(endpoints)]);
-      await this.send(prng, { name: `v${visitor}`, client, recorder });
+      await this.send(prng, { name: `v${authContext}`, client, recorder });
       await client.close();
       await pause(prng.below(this.parameters.maxPauseMs));
     }
@@ -134,10 +134,10 @@ export class Workload {
 
   /** @returns whether it was done. */
   private async send(prng: Prng, recorded: Parameters<typeof request>[0]): Promise<boolean> {
-    const { parameters, parts } = this;
+    const { parameters, deps } = this;
     const large = parameters.largeKeys > 0 && prng.chance(1, LARGE_ONE_IN);
     const number = prng.below(large ? parameters.largeKeys : parameters.keys);
-    const key = large ? `${parts.prefix} large ${number}` : `${parts.prefix} ${number}`;
+    const key = large ? `${deps.prefix} large ${number}` : `${deps.prefix} ${number}`;
     const input = large ? this.drawLarge(prng) : this.draw(prng, number, this.versions.get(key) ?? 1);
     const timeoutMs = large ? 10_000 : prng.pick(parameters.timeoutsMs);
     const outcome = await request(recorded, key, input, { timeoutMs });
@@ -165,7 +165,7 @@ export class Workload {
     if (number % 3 === 1 && prng.chance(2, 3)) return { type: 'incr', delta: String(prng.between(-3, 9)) };
     const lot = prng.below(10);
     if (lot === 0) return { type: 'delete' };
-    if (lot === 1 && this.parts.hasVersions) return { type: 'delete', condition: { type: 'version', version } };
+    if (lot === 1 && this.deps.hasVersions) return { type: 'delete', condition: { type: 'version', version } };
     if (lot === 2 && number % 3 !== 2) return { type: 'append', value: `+${this.newName()}` };
     if (number % 3 === 1)
       return { type: 'set', value: String(prng.below(1_000)), condition: this.drawCondition(prng, version) };
@@ -176,7 +176,7 @@ export class Workload {
   private drawCondition(prng: Prng, version: number): KvCondition | undefined {
     if (!prng.chance(this.parameters.conditionPercent, 100)) return undefined;
     const ofAll = [{ type: 'absent' }, { type: 'present' }] as const;
-    return prng.pick(this.parts.hasVersions ? [...ofAll, { type: 'version', version } as const] : ofAll);
+    return prng.pick(this.deps.hasVersions ? [...ofAll, { type: 'version', version } as const] : ofAll);
   }
 
   private newName(): string {

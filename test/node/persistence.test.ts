@@ -46,8 +46,8 @@ test('values that do not fit under the cap keep the node from starting, and stay
   await expect(under(1_000).read()).rejects.toThrow('give it the --max-memory that it had');
   const next = under(Infinity);
   await next.read();
-  expect(next.inheritance.lives.map(({ incarnation }) => incarnation)).toEqual(IMAGE.lives);
-  expect(next.inheritance.passOn()[0]?.lives).toEqual([...IMAGE.lives, life(1, 3).incarnation]);
+  expect(next.restoredImages.lives.map(({ incarnation }) => incarnation)).toEqual(IMAGE.lives);
+  expect(next.restoredImages.passOn()[0]?.lives).toEqual([...IMAGE.lives, life(1, 3).incarnation]);
 });
 
 test('what would only have spared a transfer gives way, once the folder is this process’s', async () => {
@@ -55,7 +55,7 @@ test('what would only have spared a transfer gives way, once the folder is this 
   const file = join(dataFolder, 'values', 'group-3');
   const next = under(1_000);
   await next.read();
-  expect([next.inheritance.isSettled, existsSync(file)]).toEqual([true, true]);
+  expect([next.restoredImages.isSettled, existsSync(file)]).toEqual([true, true]);
   await next.start();
   await next.stop();
   expect(existsSync(file)).toBe(false);
@@ -65,7 +65,7 @@ test('the image of a node that had handed over gives way to a lower cap', async 
   await under(Infinity).write([{ ...IMAGE, hasDeparted: true }]);
   const next = under(1_000);
   await next.read();
-  expect(next.inheritance.isSettled).toBe(true);
+  expect(next.restoredImages.isSettled).toBe(true);
 });
 
 test.each(['group-3', 'journal-1'])('an I/O error in %s is damage, and no reason to refuse the start', async (name) => {
@@ -74,7 +74,7 @@ test.each(['group-3', 'journal-1'])('an I/O error in %s is damage, and no reason
   const persistence = under(Infinity);
   vi.spyOn(persistence.folder, 'read').mockRejectedValue(Object.assign(new Error('i/o error'), { code: 'EIO' }));
   await persistence.read();
-  expect(persistence.inheritance.lives).toEqual([]);
+  expect(persistence.restoredImages.lives).toEqual([]);
 });
 
 /** Starts a node on an image that it has no memory for, and so deletes. */
@@ -102,7 +102,7 @@ test('nothing is deleted once files could not be set aside', async () => {
   const persistence = under(Infinity);
   await persistence.read();
   writeFileSync(join(dataFolder, 'set-aside'), '');
-  persistence.inheritance.onStale('a reason');
+  persistence.restoredImages.onStale('a reason');
   await expect(persistence.folder.removeImage(3)).rejects.toThrow('could not be set aside');
   await persistence.stop();
   expect(existsSync(join(dataFolder, 'values', 'group-3'))).toBe(true);
@@ -111,14 +111,14 @@ test('nothing is deleted once files could not be set aside', async () => {
 test('files that an earlier process left undecided are watched like unread ones', async () => {
   await (await startWithoutTheImage(false)).stop();
   const next = under(Infinity);
-  const noted = vi.spyOn(next.inheritance, 'noteUnreadFile');
+  const noted = vi.spyOn(next.restoredImages, 'noteUnreadFile');
   await next.read();
   expect(noted).toHaveBeenCalledOnce();
 });
 
 test('files that turn out to be irreplaceable are set aside for good', async () => {
   const persistence = await startWithoutTheImage(false);
-  persistence.inheritance.onStale('a reason');
+  persistence.restoredImages.onStale('a reason');
   await persistence.stop();
   const next = await startWithoutTheImage(true);
   await until(

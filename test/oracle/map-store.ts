@@ -324,7 +324,7 @@ export class MapStore implements KvStore {
     const key = toLatin1(name);
     const before = this.records.get(key);
     const of = change.of ?? 'hash';
-    if (change.type === 'take-over') return this.takeOver(key, toLatin1(change.from));
+    if (change.type === 'rename') return this.takeOver(key, toLatin1(change.from));
     if (before !== undefined && before.of !== of) return wrongType(before.of);
     const fields = fieldMap(before);
     let [count, isChanged] = [0, false];

@@ -1,10 +1,10 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { Prng } from '../../src/base/prng.js';
-import { Ordered, type OrderedOptions } from '../../src/order/ordered.js';
+import { CountedBTree, type OrderedOptions } from '../../src/order/ordered.js';
 
 type Work<Result> = (
-  ordered: Ordered<string, Uint8Array | undefined>,
+  ordered: CountedBTree<string, Uint8Array | undefined>,
 ) => Generator<string, Result, Uint8Array | undefined>;
 
 /** Pages in a Map. */
@@ -33,7 +33,7 @@ class PlainFields {
 /** A command of its own: nothing is known of the one before. */
 function run<Result>(fields: PlainFields, options: OrderedOptions, work: Work<Result>): Result {
   const steps = (function* () {
-    const ordered = yield* Ordered.open(fields, options);
+    const ordered = yield* CountedBTree.open(fields, options);
     const result = yield* work(ordered);
     ordered.save();
     return result;
@@ -101,7 +101,7 @@ test('sorted elements are found by themselves', () => {
         const element = Buffer.from(word);
         const place = plain.filter((other) => Buffer.compare(other, element) < 0).length;
         run(fields, options, function* (ordered) {
-          expect(yield* ordered.placeOf(element)).toBe(place);
+          expect(yield* ordered.rankOf(element)).toBe(place);
           const isThere = plain[place]?.equals(element) === true;
           if (isThere && isGoing) yield* ordered.remove(place, place + 1);
           if (!isThere && !isGoing) yield* ordered.insert(place, element);
@@ -150,7 +150,7 @@ test('sorted elements are found in a high order that loses stretches anywhere, a
     const key = `${1_000 + prng.below(9_000)}`;
     const place = plain.filter((other) => other < key).length;
     run(fields, options, function* (ordered) {
-      expect(yield* ordered.placeOf(Buffer.from(key))).toBe(place);
+      expect(yield* ordered.rankOf(Buffer.from(key))).toBe(place);
       if (prng.chance(1, 12)) {
         const [from, count] = [prng.pick([0, place, place]), prng.below(20)];
         expect(yield* ordered.discard(from, from + count)).toBe(plain.splice(from, count).length);

@@ -3,27 +3,27 @@ import { linkSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseAddress } from '../../src/base/address.js';
-import { place } from '../../src/cluster/default-layout.js';
+import { defaultNode } from '../../src/cluster/default-layout.js';
 import { isFree } from '../support/free-ports.js';
 import type { ProcessCluster } from '../support/process-cluster.js';
 import { until } from '../support/until.js';
 
-const PLACES = [1, 2, 3, 4, 5].map((number) => place(number));
+const PLACES = [1, 2, 3, 4, 5].map((number) => defaultNode(number));
 /** Has the id of the test process whose turn it is. */
 const TURN = join(tmpdir(), 'dcache-test-default-layout');
 
 /** Tells the scene where the nodes of the default layout will be. */
 export function useDefaultLayout(scene: ProcessCluster, nodes: number): void {
-  for (const place of PLACES.slice(0, nodes)) {
-    scene.plans.set(place.nodeId, {
-      id: place.nodeId,
-      client: place.clientListen,
-      control: place.controlListen,
-      data: place.dataListen,
-      http: place.httpListen,
-      redis: place.redisListen,
-      redisCluster: place.redisClusterListen,
-      sentinel: place.sentinelListen,
+  for (const defaultNode of PLACES.slice(0, nodes)) {
+    scene.plans.set(defaultNode.nodeId, {
+      id: defaultNode.nodeId,
+      client: defaultNode.clientListen,
+      control: defaultNode.controlListen,
+      data: defaultNode.dataListen,
+      http: defaultNode.httpListen,
+      redis: defaultNode.redisListen,
+      redisCluster: defaultNode.redisClusterListen,
+      sentinel: defaultNode.sentinelListen,
     });
   }
 }

@@ -4,7 +4,7 @@ import { DcacheError } from '../../src/base/errors.js';
 import type { DcacheClient } from '../../src/client/client.js';
 import type { ClusterReport } from '../../src/reports/cluster-report.js';
 import type { PartitionName } from '../../src/cluster/cluster-map.js';
-import { placesHeld } from '../../src/cluster/places.js';
+import { shardPositionsHeld } from '../../src/cluster/places.js';
 import { partitionOfSlot, slotOf } from '../../src/cluster/slots.js';
 import { isRedundant, type ClusterShape } from '../support/process-cluster.js';
 import { playScene, SCENE_TIMEOUT_MS, type Scene } from './harness.js';
@@ -47,7 +47,9 @@ export function setAll(
 
 /** How many places each node has in groups; who has none is left out. */
 export function placesByNode({ map }: ClusterReport): ReadonlyMap<string, number> {
-  return placesHeld((map?.groups ?? []).map(({ positions }) => ({ holders: positions.map(({ holder }) => holder) })));
+  return shardPositionsHeld(
+    (map?.groups ?? []).map(({ positions }) => ({ holders: positions.map(({ holder }) => holder) })),
+  );
 }
 
 export function partitionOf({ map }: ClusterReport, key: string): PartitionName {

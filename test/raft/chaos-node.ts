@@ -68,14 +68,14 @@ export class ChaosNode {
   /** Does some of the work that is there; with a chance of one in `crashChance` it crashes in the middle. */
   work(crashChance: number): void {
     if (this.config.asyncStorageWrites) this.workAsync(crashChance);
-    else if (this.raw.hasReady()) this.carryOut(this.raw.ready(), crashChance);
+    else if (this.raw.hasReady()) this.execute(this.raw.ready(), crashChance);
   }
 
   private crashes(chance: number): boolean {
     return Number.isFinite(chance) && this.prng.chance(1, chance);
   }
 
-  private carryOut(ready: Ready, crashChance: number): void {
+  private execute(ready: Ready, crashChance: number): void {
     // Appends may overtake the own write.
     const early = ready.messages.filter(({ type }) => type === 'append');
     for (const message of early) this.hooks.send(message);

@@ -36,7 +36,7 @@ const plansFor = (wanted: NamedSegment, offers: Offers): RebuildPlan[] => [
 ];
 
 /** What the codec makes of a plan. */
-function carryOut(plan: RebuildPlan, wanted: NamedSegment): Uint8Array {
+function execute(plan: RebuildPlan, wanted: NamedSegment): Uint8Array {
   if (plan.type === 'copy') return bytesOf(wanted);
   const target = new Uint8Array(SHARD_BYTES);
   const data = Array.from({ length: K }, (_, position) => {
@@ -116,7 +116,7 @@ test('every plan, whatever the parity shards have folded, gives the segment that
     fc.property(someParity(0), fc.option(someParity(1), { nil: undefined }), someData, (reference, other, data) => {
       const offers = { parities: other === undefined ? [reference] : [reference, other], data };
       for (const wanted of [...reference.contributions, ...(other?.contributions ?? [])]) {
-        for (const plan of plansFor(wanted, offers)) expect(carryOut(plan, wanted)).toEqual(bytesOf(wanted));
+        for (const plan of plansFor(wanted, offers)) expect(execute(plan, wanted)).toEqual(bytesOf(wanted));
       }
     }),
     { numRuns: 200 },

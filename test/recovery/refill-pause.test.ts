@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
-import { RefillPause } from '../../src/recovery/refill-pause.js';
+import { ResyncBackoff } from '../../src/recovery/refill-pause.js';
 
 test('pauses get longer with every attempt in vain, up to a minute, and begin anew when all is in sync', () => {
-  const pause = new RefillPause();
+  const pause = new ResyncBackoff();
   let nowMs = 1_000;
   const lengths: number[] = [];
   for (let attempt = 0; attempt < 8; attempt++) {

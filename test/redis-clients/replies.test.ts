@@ -50,7 +50,7 @@ test('the scripts have every command', () => {
 
 test('each command that decides what it writes says which events it has', () => {
   const deciding = [...COMMANDS.values()].filter(
-    ({ plan, course, flags }) => !plan && course && flags.includes('write'),
+    ({ plan, handler, flags }) => !plan && handler && flags.includes('write'),
   );
   expect(deciding.map(({ name }) => name).filter((name) => !WITNESSES.has(name))).toEqual([]);
 });
@@ -77,7 +77,7 @@ describe.each(SHAPES)('in %s', (_, shape) => {
   }
 
   test.each(SCRIPTS)('%s', async (__, lines) => {
-    const oneByOne = await connected(async (socket) => {
+    const scatterGather = await connected(async (socket) => {
       const answered: Line[] = [];
       for (const [line, expected] of lines) {
         socket.send(requestOf(line));
@@ -85,7 +85,7 @@ describe.each(SHAPES)('in %s', (_, shape) => {
       }
       return answered;
     });
-    expect(oneByOne).toEqual(lines);
+    expect(scatterGather).toEqual(lines);
 
     const together = await connected(async (socket) => {
       socket.send(Buffer.concat(lines.map(([line]) => requestOf(line))));

@@ -25,7 +25,7 @@ test.each([
   ['DUMP', encodeAny(undefined, Buffer.alloc(9_000_000, 'dcache '))],
 ])('%s gives others their turn', (name, value) => {
   const plan = COMMANDS.get(name.toLowerCase())?.plan?.([Buffer.from('key')]);
-  const reply = plan?.tell([{ type: 'get', value, version: 1 }]) ?? null;
+  const reply = plan?.toReply([{ type: 'get', value, version: 1 }]) ?? null;
   if (!isLarge(reply)) throw new Error('it is put together at once');
   const pieces = reply.inPieces();
   let turns = 1;

@@ -30,7 +30,7 @@ class Connection {
       this.begun.push(work);
       if (placedAtOnce) this.place(work);
     };
-    if (key === undefined) this.order.enterAlone(begin);
+    if (key === undefined) this.order.enterAsBarrier(begin);
     else if (key instanceof Set) this.order.enterAll(key, begin);
     else this.order.enter(key, touch, begin);
     return work;
@@ -54,10 +54,10 @@ class Connection {
   /** The rules: what came before `work` and what `work` would see or be seen by lets it begin. */
   private check(work: Work): void {
     for (const before of this.works.slice(0, work.id)) {
-      const isUnderWay = before.state === 'waits' || before.state === 'begun';
+      const isInProgress = before.state === 'waits' || before.state === 'begun';
       const concernsAll = work.key === undefined || before.key === undefined;
       if (concernsAll && before.state !== 'over') this.report(work, before);
-      if (!keysOf(work).some((key) => keysOf(before).includes(key)) || !isUnderWay) continue;
+      if (!keysOf(work).some((key) => keysOf(before).includes(key)) || !isInProgress) continue;
       const readsTogether = work.touch === 'reads' && before.touch === 'reads' && before.state === 'begun';
       if (!readsTogether) this.report(work, before);
     }
@@ -82,8 +82,8 @@ function play(connection: Connection, { does, key }: { does: string; key: number
   if (does === 'writes' || does === 'writesAtOnce') {
     return void connection.enter(key, 'writes', does === 'writesAtOnce');
   }
-  const underWay = connection.begun.filter(({ state }) => state !== 'over');
-  const work = underWay[key % Math.max(1, underWay.length)];
+  const inProgress = connection.begun.filter(({ state }) => state !== 'over');
+  const work = inProgress[key % Math.max(1, inProgress.length)];
   if (work === undefined) return;
   if (does === 'place') connection.place(work);
   else connection.end(work);

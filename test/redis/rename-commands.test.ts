@@ -28,7 +28,7 @@ function deletesSource(request: KvRequest): boolean {
 
 /** Does nothing in one step. */
 function answer(request: KvRequest): KvReply {
-  if (isScripted(request)) return { type: 'transaction', replies: [], told: encodeReplies('tooLarge') };
+  if (isScripted(request)) return { type: 'transaction', replies: [], encodedReply: encodeReplies('tooLarge') };
   if (deletesSource(request)) {
     const happens = meanwhile;
     meanwhile = undefined;

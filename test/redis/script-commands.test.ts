@@ -17,7 +17,7 @@ interface Asked {
 }
 
 const SHA1 = 'e0e1f9fabfc9d4800c877a703b823ac0578ff8db';
-const told = (text: string): KvReply => ({ type: 'transaction', replies: [], told: Buffer.from(text) });
+const encodedReply = (text: string): KvReply => ({ type: 'transaction', replies: [], encodedReply: Buffer.from(text) });
 
 let asked: Asked[];
 let access: Access;
@@ -47,7 +47,7 @@ describe('a script', () => {
     await arrived(1);
     expect(asked[0]?.request).toMatchObject({ type: 'transaction', script: { readsOnly: false } });
     expect(keysAsked()).toEqual(['k']);
-    asked[0]?.answer(told('*1\r\n+as it is\r\n'));
+    asked[0]?.answer(encodedReply('*1\r\n+as it is\r\n'));
     expect(await client.reply()).toBe('*1\r\n+as it is\r\n');
   });
 
@@ -55,11 +55,11 @@ describe('a script', () => {
     send('EVAL return(1) 1 a', 'GET b', 'EVAL return(1) 2 a b', 'GET c');
     await arrived(2);
     expect(keysAsked()).toEqual(['a', 'b']);
-    asked[0]?.answer(told(':1\r\n'));
+    asked[0]?.answer(encodedReply(':1\r\n'));
     asked[1]?.answer({ type: 'get', value: null, version: 0 });
     await arrived(3);
     expect(keysAsked()).toEqual(['a', 'b', 'a b']);
-    asked[2]?.answer(told(':1\r\n'));
+    asked[2]?.answer(encodedReply(':1\r\n'));
     await arrived(4);
   });
 
@@ -95,7 +95,7 @@ describe('a script that is known by its digest only', () => {
     find?.(Buffer.from('return 1'));
     await arrived(1);
     expect(asked.map(({ request: one }) => isScripted(one))).toEqual([true]);
-    asked[0]?.answer(told(':1\r\n'));
+    asked[0]?.answer(encodedReply(':1\r\n'));
     await arrived(2);
     expect(await client.reply()).toBe(':1\r\n');
   });

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Redis } from 'ioredis';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { place } from '../../src/cluster/default-layout.js';
+import { defaultNode } from '../../src/cluster/default-layout.js';
 import { takeDefaultPorts } from '../process/default-places.js';
 import { Child } from '../support/child.js';
 import { until } from '../support/until.js';
@@ -68,7 +68,7 @@ test.skipIf(process.platform !== 'linux')(
     const cluster = call('cluster', 'start', '--nodes', String(NODES));
     await cluster.says('The cluster runs.');
     // The suggested command kills n1.
-    const { redisListen } = place(2);
+    const { redisListen } = defaultNode(2);
     const redis = new Redis(Number(redisListen.split(':')[1]));
     expect(await redis.set('fruit', 'cherry')).toBe('OK');
     const [, pid = ''] = /kill -9 (\d+)/.exec(cluster.stdout) ?? [];

@@ -56,10 +56,10 @@ export class GroupWorld {
       prng,
       nowMs: () => this.nowMs,
       steps: () => this.steps,
-      onTold: (node) => this.carryOut(node),
+      onTold: (node) => this.execute(node),
       onDelivered: (from, to, message) => {
         if (to.self !== undefined) this.segments.onDelivered(to.self, message);
-        this.carryOut(to);
+        this.execute(to);
         if (to.self !== undefined) this.repeated.onDelivered(from, to.self, message);
       },
     });
@@ -212,7 +212,7 @@ export class GroupWorld {
     this.writes++;
     if (index === 0) return;
     this.promised.onWritten({ position, index, key, value, by: primary });
-    this.carryOut(node);
+    this.execute(node);
   }
 
   private endAllKeys(position: number): void {
@@ -224,12 +224,12 @@ export class GroupWorld {
     for (const [key] of [...this.promised.of(position)]) {
       this.promised.onWritten({ position, index, key, value: undefined, by: primary });
     }
-    this.carryOut(node);
+    this.execute(node);
   }
 
   private flush(node: GroupNode): void {
     node.replica?.flush(this.nowMs);
-    this.carryOut(node);
+    this.execute(node);
   }
 
   /** The next map reaches the node, if it is up and there is one. */
@@ -244,15 +244,15 @@ export class GroupWorld {
       node.replica = this.members.newReplica(node.self, group, node.effects);
       this.links.introduce(node);
     } else node.replica.onMap(group);
-    this.carryOut(node);
+    this.execute(node);
   }
 
   private deliverAgain(): void {
     const receiver = this.repeated.deliverAgain(this.nowMs);
-    if (receiver !== undefined) this.carryOut(receiver);
+    if (receiver !== undefined) this.execute(receiver);
   }
 
-  private carryOut(node: GroupNode): void {
+  private execute(node: GroupNode): void {
     for (const effect of node.replica === undefined ? [] : node.effects.splice(0)) {
       switch (effect.type) {
         case 'send': {

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { checkCode } from '../../src/cluster/code-layout.js';
-import { leastCapBytes, mostPlaces, reserveBytes, type NodeShape } from '../../src/replication/memory-reserve.js';
+import { minMemoryLimitBytes, mostPlaces, reserveBytes, type NodeShape } from '../../src/replication/memory-reserve.js';
 import { KeptSums } from '../../src/replication/kept-sums.js';
 import { NodeMemory } from '../../src/replication/node-memory.js';
 import { SegmentLayout, STANDARD_LAYOUT } from '../../src/store/layout.js';
@@ -31,7 +31,7 @@ describe('what is held back of a large cap', () => {
 
 describe('how many places a node has room for', () => {
   test('is the share of a node of a new cluster under the least cap, and more under a larger one', () => {
-    const least = leastCapBytes(RS32);
+    const least = minMemoryLimitBytes(RS32);
     expect(mostPlaces(least, RS32)).toBe(5);
     expect(mostPlaces(least, { ...RS32, places: { data: 0, parity: 0 } })).toBe(5);
     expect(mostPlaces(2 * least, RS32)).toBeGreaterThan(5);
@@ -45,7 +45,7 @@ describe('how many places a node has room for', () => {
     ]);
     for (const layout of [STANDARD_LAYOUT, small]) {
       for (const { k, m } of CODES) {
-        const least = leastCapBytes({ k, m, layout });
+        const least = minMemoryLimitBytes({ k, m, layout });
         for (let data = 0; data <= k; data++) {
           for (let parity = 0; parity <= m; parity++) {
             const most = mostPlaces(least, { k, m, layout, places: { data, parity } });

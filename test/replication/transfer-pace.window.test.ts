@@ -9,7 +9,7 @@ function roundTrips(window: TransferWindow, count: number, tookMs: number, fromM
   let nowMs = fromMs;
   for (let i = 0; i < count; i++) {
     let sent = 0;
-    for (; window.hasRoom; sent++) window.onCut(SEGMENT_BYTES);
+    for (; window.hasSpace; sent++) window.onCut(SEGMENT_BYTES);
     for (; sent > 0; sent--) window.onTaken(SEGMENT_BYTES, nowMs, nowMs + tookMs);
     nowMs += tookMs;
   }
@@ -25,7 +25,7 @@ test('the window of a learner grows to its limit within a few round trips while 
 test('it has room for one more segment than fits at most', () => {
   const window = new TransferWindow();
   roundTrips(window, 6, 40);
-  for (let sent = 0; window.hasRoom; sent += SEGMENT_BYTES) {
+  for (let sent = 0; window.hasSpace; sent += SEGMENT_BYTES) {
     expect(sent).toBeLessThan(LIMITS.maxTransferBytes);
     window.onCut(SEGMENT_BYTES);
   }
@@ -49,23 +49,23 @@ test('it never gets smaller than one of the largest segments', () => {
   const window = new TransferWindow();
   roundTrips(window, 20, 5_000);
   expect(window.bytes).toBe(SEGMENT_BYTES);
-  expect(window.hasRoom).toBe(true);
+  expect(window.hasSpace).toBe(true);
 });
 
 test('where the way takes its time, so much is under way that it is neither idle nor late', () => {
   const window = new TransferWindow();
   const bytesPerMs = 10_000;
-  const underWay: number[] = [];
+  const inProgress: number[] = [];
   const waits: number[] = [];
   let nowMs = 0;
   for (let i = 0; i < 1_000; i++) {
-    while (window.hasRoom) {
+    while (window.hasSpace) {
       window.onCut(SEGMENT_BYTES);
-      underWay.push(nowMs);
+      inProgress.push(nowMs);
     }
     // One after the other, as the learner takes them in.
     nowMs += SEGMENT_BYTES / bytesPerMs;
-    const sentAtMs = underWay.shift() ?? nowMs;
+    const sentAtMs = inProgress.shift() ?? nowMs;
     window.onTaken(SEGMENT_BYTES, sentAtMs, nowMs);
     waits.push(nowMs - sentAtMs);
   }

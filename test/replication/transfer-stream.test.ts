@@ -17,20 +17,20 @@ const NOW_MS = 1_000;
 const WINDOW = 4;
 
 class Flow implements StreamFlow {
-  underWay = 0;
+  inProgress = 0;
   readonly sentAtMs: number[] = [];
   hasEnded = false;
 
   mayCut(): boolean {
-    return this.underWay < WINDOW;
+    return this.inProgress < WINDOW;
   }
 
   onCut(): void {
-    this.underWay++;
+    this.inProgress++;
   }
 
   onTaken(_bytes: number, sentAtMs: number): void {
-    this.underWay--;
+    this.inProgress--;
     this.sentAtMs.push(sentAtMs);
   }
 
@@ -100,10 +100,10 @@ test('a learner that says nothing is asked, though there is something to rebuild
 
 test('a learner that has nothing under way is not asked, however long others have the window', () => {
   const { store, stream, flow } = begun();
-  flow.underWay = WINDOW;
+  flow.inProgress = WINDOW;
   stream.cut(store, 0, true, NOW_MS + 1_000);
   expect(types(stream, NOW_MS + 1_000)).toEqual([]);
-  flow.underWay = WINDOW - 1;
+  flow.inProgress = WINDOW - 1;
   stream.cut(store, 0, true, NOW_MS + 2_000);
   expect(types(stream, NOW_MS + 2_000)).toEqual(['transfer-segment']);
 });

@@ -4,18 +4,18 @@ import { ByteReader, MalformedBytes } from '../../src/base/byte-reader.js';
 import { ByteWriter } from '../../src/base/byte-writer.js';
 import { dataMessageBytes, readDataMessage } from '../../src/replication/message-codec.js';
 import type { Append, AppendReply, DataMessage } from '../../src/replication/messages.js';
-import { readTurn, writeTurn } from '../../src/replication/turn-codec.js';
+import { decodeMessageBatch, encodeMessageBatch } from '../../src/replication/turn-codec.js';
 import { ANY_DATA_MESSAGE, DATA_MESSAGES } from '../support/data-message-arbitraries.js';
 
 function encode(messages: readonly DataMessage[], joinsPartitions = true): Uint8Array {
   const writer = new ByteWriter();
-  writeTurn(writer, messages, joinsPartitions);
+  encodeMessageBatch(writer, messages, joinsPartitions);
   return writer.finish();
 }
 
 function decode(bytes: Uint8Array): readonly DataMessage[] {
   const reader = new ByteReader(bytes);
-  const messages = readTurn(reader);
+  const messages = decodeMessageBatch(reader);
   reader.end();
   return messages;
 }

@@ -1,6 +1,6 @@
 /** What the page of a node shows of keys, from a real store. */
 import { beforeEach, expect, test } from 'vitest';
-import { Access, STRANGER, Visitor } from '../../src/service/access.js';
+import { Access, UNAUTHENTICATED_IDENTITY, AuthContext } from '../../src/service/access.js';
 import { KeyLookup } from '../../src/reports/key-lookup.js';
 import { ALWAYS, isWrite, type WriteRequest } from '../../src/store/requests.js';
 import { newStore } from '../store/kv-store-fixture.js';
@@ -12,7 +12,7 @@ const bytes = (text: string): Buffer => Buffer.from(text);
 let store: ReturnType<typeof newStore>;
 let lookup: KeyLookup;
 let access: Access;
-let visitor: Visitor;
+let authContext: AuthContext;
 
 beforeEach(() => {
   store = newStore();
@@ -24,7 +24,7 @@ beforeEach(() => {
     access,
   );
   lookup = new KeyLookup(service);
-  visitor = new Visitor(access, { identity: STRANGER, from: '127.0.0.1' });
+  authContext = new AuthContext(access, { identity: UNAUTHENTICATED_IDENTITY, from: '127.0.0.1' });
 });
 
 function set(key: string, value: Uint8Array, lifetime: Extract<WriteRequest, { type: 'set' }>['lifetime']): void {
@@ -33,34 +33,34 @@ function set(key: string, value: Uint8Array, lifetime: Extract<WriteRequest, { t
 
 test('a key is shown with its type, size, time to live and value', async () => {
   set('fruit', bytes('<b>cherry</b>\nripe'), { type: 'ttl', ttlMs: 5_000 });
-  expect(await lookup.find(visitor, 'fruit')).toEqual({
+  expect(await lookup.find(authContext, 'fruit')).toEqual({
     ...{ key: 'fruit', type: 'string', bytes: 18, ttlMs: 5_000, value: '<b>cherry</b>\nripe' },
     ...{ fields: [], fieldCount: 0, isWhole: true },
   });
-  expect(await lookup.find(visitor, 'nut')).toMatchObject({ type: 'none' });
+  expect(await lookup.find(authContext, 'nut')).toMatchObject({ type: 'none' });
 });
 
 test('of a long value the beginning is shown, which ends between two characters', async () => {
   set('long', bytes('€'.repeat(10_000)), { type: 'forever' });
-  const { value, isWhole, bytes: size } = await lookup.find(visitor, 'long');
+  const { value, isWhole, bytes: size } = await lookup.find(authContext, 'long');
   expect({ isWhole, size }).toEqual({ isWhole: false, size: 30_000 });
   expect(value).toMatch(/^€{5461}$/);
 });
 
 test('bytes that are no text are shown as base64, values and keys alike', async () => {
   set('binary', Uint8Array.of(0, 255), { type: 'forever' });
-  expect(await lookup.find(visitor, 'binary')).toMatchObject({ value: 'base64:AP8=' });
+  expect(await lookup.find(authContext, 'binary')).toMatchObject({ value: 'base64:AP8=' });
   store.apply({
     ...{ type: 'set', key: Uint8Array.of(0, 255), value: bytes('x'), lifetime: { type: 'forever' } },
     ...{ condition: ALWAYS, returnOld: false },
   });
-  expect(await lookup.find(visitor, 'base64:AP8=')).toMatchObject({ type: 'string', value: 'x' });
+  expect(await lookup.find(authContext, 'base64:AP8=')).toMatchObject({ type: 'string', value: 'x' });
 });
 
 test('a hash is shown with its fields', async () => {
   const fields = [{ name: bytes('colour'), value: bytes('red') }];
   store.apply({ type: 'change-hash', key: bytes('cherry'), change: { type: 'set', fields } });
-  expect(await lookup.find(visitor, 'cherry')).toMatchObject({
+  expect(await lookup.find(authContext, 'cherry')).toMatchObject({
     ...{ type: 'hash', fieldCount: 1, ttlMs: null, isWhole: true, fields: [{ name: 'colour', value: 'red' }] },
   });
 });
@@ -68,8 +68,8 @@ test('a hash is shown with its fields', async () => {
 test('keys that begin alike are listed page by page', async () => {
   for (let i = 0; i < 150; i++) set(`user:${i}`, bytes('x'), { type: 'forever' });
   set('other', bytes('x'), { type: 'forever' });
-  const first = await lookup.list(visitor, 'user:', 0);
-  const second = await lookup.list(visitor, 'user:', first.next);
+  const first = await lookup.list(authContext, 'user:', 0);
+  const second = await lookup.list(authContext, 'user:', first.next);
   expect(first.next).toBeGreaterThan(0);
   expect(second.next).toBe(0);
   expect(new Set([...first.keys, ...second.keys].map(({ key }) => key)).size).toBe(150);
@@ -80,6 +80,6 @@ test('nobody is shown a key that he may not read', async () => {
   set('yours:1', bytes('x'), { type: 'forever' });
   const user = { name: 'default', role: 'read', passwords: [], needsNoPassword: true } as const;
   access.setUsers([{ ...user, prefixes: [bytes('mine:')] }]);
-  await expect(lookup.find(visitor, 'yours:1')).rejects.toMatchObject({ code: 'NOT_ALLOWED' });
-  expect((await lookup.list(visitor, '', 0)).keys).toEqual([{ key: 'mine:1', type: 'string', ttlMs: null }]);
+  await expect(lookup.find(authContext, 'yours:1')).rejects.toMatchObject({ code: 'NOT_ALLOWED' });
+  expect((await lookup.list(authContext, '', 0)).keys).toEqual([{ key: 'mine:1', type: 'string', ttlMs: null }]);
 });

@@ -5,7 +5,13 @@ import { hashPassword } from '../../src/security/passwords.js';
 import { DcacheError } from '../../src/base/errors.js';
 import { NULL_LOGGER } from '../../src/base/log.js';
 import type { PasswordHash, Role, User } from '../../src/cluster/users.js';
-import { Access, ANYBODY, STRANGER, Visitor, type Identity } from '../../src/service/access.js';
+import {
+  Access,
+  UNRESTRICTED_IDENTITY,
+  UNAUTHENTICATED_IDENTITY,
+  AuthContext,
+  type Identity,
+} from '../../src/service/access.js';
 import { FakeCache } from '../support/fake-cache.js';
 import { ALWAYS, FOREVER, type KvRequest } from '../../src/store/requests.js';
 
@@ -45,29 +51,29 @@ function accessFor(...users: User[]): Access {
   return access;
 }
 
-const visitor = (access: Access, identity: Identity = STRANGER): Visitor =>
-  new Visitor(access, { identity, from: '10.0.0.9' });
+const authContext = (access: Access, identity: Identity = UNAUTHENTICATED_IDENTITY): AuthContext =>
+  new AuthContext(access, { identity, from: '10.0.0.9' });
 
 describe('without users', () => {
   test('everybody may do everything', () => {
-    const anybody = visitor(accessFor());
+    const anybody = authContext(accessFor());
     anybody.check(set('a'));
     anybody.may('admin');
   });
 
   test('a port that is only for users serves nobody', () => {
     const access = accessFor();
-    const asked = new Visitor(access, { identity: STRANGER, from: '10.0.0.9', needsUser: true });
+    const asked = new AuthContext(access, { identity: UNAUTHENTICATED_IDENTITY, from: '10.0.0.9', needsUser: true });
     expect(() => asked.check(get('a'))).toThrow(expect.objectContaining({ code: 'NOT_AUTHENTICATED' }));
   });
 
   test('what claims to be forwarded is believed, and not any more as soon as there is one', () => {
     const access = accessFor();
-    const node = visitor(access, ANYBODY);
+    const node = authContext(access, UNRESTRICTED_IDENTITY);
     expect(node.mayForward).toBe(true);
     access.setUsers([user('root', 'admin')]);
     expect(node.mayForward).toBe(false);
-    expect(visitor(access, { ...STRANGER, node: 'proven' }).mayForward).toBe(true);
+    expect(authContext(access, { ...UNAUTHENTICATED_IDENTITY, node: 'proven' }).mayForward).toBe(true);
   });
 });
 
@@ -75,18 +81,18 @@ describe('before it is known whether there are users', () => {
   const unknown = (): Access => new Access(logins().logins, false);
 
   test('only the state of the cluster is told, and nodes go on', () => {
-    const asked = visitor(unknown(), ANYBODY);
+    const asked = authContext(unknown(), UNRESTRICTED_IDENTITY);
     expect(asked.mustWait).toBe(true);
     asked.may('read');
     expect(() => asked.may('admin')).toThrow(expect.objectContaining({ code: 'NO_LEADER' }));
     expect(asked.mayForward).toBe(true);
-    expect(visitor(unknown(), { ...STRANGER, node: 'proven' }).mustWait).toBe(false);
+    expect(authContext(unknown(), { ...UNAUTHENTICATED_IDENTITY, node: 'proven' }).mustWait).toBe(false);
   });
 
   test('requests wait, and are then looked at', async () => {
     const access = unknown();
     const cache = new FakeCache(() => Promise.resolve({ type: 'count', keys: 7 }), undefined, access);
-    const ask = (): Promise<unknown> => cache.service.execute(visitor(access), { type: 'count' }, 60_000, false);
+    const ask = (): Promise<unknown> => cache.service.execute(authContext(access), { type: 'count' }, 60_000, false);
     const [first, second] = [ask(), ask()];
     access.setUsers([]);
     expect(await Promise.all([first, second])).toEqual([
@@ -95,7 +101,7 @@ describe('before it is known whether there are users', () => {
     ]);
     const other = unknown();
     const refused = new FakeCache(() => Promise.reject(new Error('it got through')), undefined, other);
-    const waiting = refused.service.executePatiently(visitor(other), { type: 'count' });
+    const waiting = refused.service.executeWithRetry(authContext(other), { type: 'count' });
     other.setUsers([user('root', 'admin')]);
     await expect(waiting).rejects.toMatchObject({ code: 'NOT_AUTHENTICATED' });
   });
@@ -105,13 +111,13 @@ describe('before it is known whether there are users', () => {
     const cache = new FakeCache(() => Promise.reject(new Error('it got through')), undefined, access);
     const shortage = new DcacheError('NOT_ENOUGH_NODES', '1 of 3 nodes up, 2 needed');
     Object.defineProperty(cache.service.plane, 'shortage', { value: shortage });
-    await expect(cache.service.execute(visitor(access), { type: 'count' }, 60_000, false)).rejects.toBe(shortage);
+    await expect(cache.service.execute(authContext(access), { type: 'count' }, 60_000, false)).rejects.toBe(shortage);
   });
 
   test('nobody waits for ever', async () => {
     const access = unknown();
     const cache = new FakeCache(() => Promise.reject(new Error('it got through')), undefined, access);
-    await expect(cache.service.execute(visitor(access), { type: 'count' }, 1, false)).rejects.toMatchObject({
+    await expect(cache.service.execute(authContext(access), { type: 'count' }, 1, false)).rejects.toMatchObject({
       code: 'NO_LEADER',
     });
   });
@@ -122,7 +128,7 @@ describe('with users', () => {
 
   test('whoever says nothing may do nothing, unless there is a default user for him', () => {
     const access = accessFor(root);
-    const silent = visitor(access);
+    const silent = authContext(access);
     expect(() => silent.check(get('a'))).toThrow(expect.objectContaining({ code: 'NOT_AUTHENTICATED' }));
     access.setUsers([root, user('default', 'read', { passwords: [], needsNoPassword: true })]);
     silent.check(get('a'));
@@ -134,7 +140,7 @@ describe('with users', () => {
     const allowed = await Promise.all(
       roles.map(async (role) => {
         const access = accessFor(root, user('shop', role));
-        const shop = visitor(access);
+        const shop = authContext(access);
         await shop.logIn('shop', 'right');
         return roles.filter((needed) => {
           try {
@@ -151,7 +157,7 @@ describe('with users', () => {
 
   test('keys are his by their prefix, also in transactions, scans and when all are deleted', async () => {
     const access = accessFor(root, user('shop', 'write', { prefixes: [bytes('shop:')] }));
-    const shop = visitor(access);
+    const shop = authContext(access);
     await shop.logIn('shop', 'right');
     shop.check(set('shop:1'));
     for (const request of [get('other:1'), { type: 'flush' } as const]) {
@@ -170,20 +176,20 @@ describe('with users', () => {
       const parts = requests as Extract<KvRequest, { type: 'transaction' }>['requests'];
       return { type: 'transaction', key: bytes('a'), unchanged: [], requests: parts };
     };
-    visitor(access).check(transactionOf(get('a'), get('b')));
-    expect(() => visitor(access).check(transactionOf(get('a'), set('b')))).toThrow(/may not write/);
+    authContext(access).check(transactionOf(get('a'), get('b')));
+    expect(() => authContext(access).check(transactionOf(get('a'), set('b')))).toThrow(/may not write/);
   });
 
   test('a certificate with the name of a user is enough', () => {
     const access = accessFor(root, user('shop', 'read', { passwords: [] }));
-    visitor(access, { node: 'no', certificateName: 'shop' }).check(get('a'));
-    const stranger = visitor(access, { node: 'no', certificateName: 'nobody' });
+    authContext(access, { node: 'no', certificateName: 'shop' }).check(get('a'));
+    const stranger = authContext(access, { node: 'no', certificateName: 'nobody' });
     expect(() => stranger.check(get('a'))).toThrow(/no user "nobody"/);
   });
 
   test('a connection has what its user has at that moment', async () => {
     const access = accessFor(root, user('shop', 'write'));
-    const shop = visitor(access);
+    const shop = authContext(access);
     await shop.logIn('shop', 'right');
     shop.check(set('a'));
     access.setUsers([root, user('shop', 'read')]);
@@ -207,7 +213,7 @@ test('a page is not for whoever has lost his user while it was made', async () =
     undefined,
     access,
   );
-  const shop = visitor(access);
+  const shop = authContext(access);
   await shop.logIn('shop', 'right');
   const scan: KvRequest = { type: 'scan', cursor: bytes(''), prefix: bytes(''), limit: 10, withValues: false };
   await expect(cache.service.execute(shop, scan, 60_000, false)).rejects.toMatchObject({ code: 'NOT_AUTHENTICATED' });
@@ -220,7 +226,7 @@ describe('passwords', () => {
     const { logins: made, waitedMs, failed } = logins();
     const access = new Access(made);
     access.setUsers([shop]);
-    const asked = visitor(access);
+    const asked = authContext(access);
     await asked.logIn('shop', 'right');
     for (const password of 'abcdefghi') {
       await expect(asked.logIn('shop', password)).rejects.toMatchObject({ code: 'NOT_AUTHENTICATED' });
@@ -235,13 +241,13 @@ describe('passwords', () => {
     const access = new Access(made);
     access.setUsers([user('shop', 'read', { passwords: [newHash] })]);
     for (let i = 0; i < 100; i++) {
-      await expect(visitor(access).logIn('shop', 'right')).rejects.toMatchObject({ code: 'NOT_AUTHENTICATED' });
+      await expect(authContext(access).logIn('shop', 'right')).rejects.toMatchObject({ code: 'NOT_AUTHENTICATED' });
     }
-    await visitor(access).logIn('shop', 'new');
+    await authContext(access).logIn('shop', 'new');
     expect(waitedMs).toEqual([]);
     expect(failed()).toBe(100);
     access.setUsers([user('shop', 'read', { passwords: [newHash, rightHash] })]);
-    await visitor(access).logIn('shop', 'right');
+    await authContext(access).logIn('shop', 'right');
   });
 
   test('so many may be tried at a time, those that wait their pause included', async () => {
@@ -261,7 +267,7 @@ describe('passwords', () => {
     access.setUsers([shop]);
     const messages = await Promise.all(
       ['shop', 'nobody'].map((name) =>
-        visitor(access)
+        authContext(access)
           .logIn(name, 'wrong')
           .catch((error: unknown) => String(error).replace(name, 'NAME')),
       ),

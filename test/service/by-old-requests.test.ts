@@ -1,7 +1,7 @@
 /** What is made of old requests does what the new ones do, on a real store whose answers arrive in any order. */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { byOldRequests } from '../../src/service/by-old-requests.js';
+import { emulateWithOldRequests } from '../../src/service/by-old-requests.js';
 import type { KvAnswer } from '../../src/service/ask.js';
 import type { Ask } from '../../src/service/ask.js';
 import { isOfVersion2 } from '../../src/store/commands/commands.js';
@@ -51,7 +51,7 @@ function textIn(store: MapStore): string {
 }
 
 const run = (ask: Ask, request: KvRequest): Promise<KvAnswer> =>
-  isOfVersion2(request) ? byOldRequests(ask, request, () => NOW_MS) : ask(request);
+  isOfVersion2(request) ? emulateWithOldRequests(ask, request, () => NOW_MS) : ask(request);
 
 /** Versions may differ: several writes take the place of one. */
 function told(reply: KvReply): unknown {

@@ -42,8 +42,8 @@ return '' .. #(old or '') + #ARGV[1]`;
 interface Script {
   readonly text: string;
   readonly args?: readonly (string | Uint8Array)[];
-  /** @param told what it has returned */
-  readonly reply: (told: string) => KvReply;
+  /** @param encodedReply what it has returned */
+  readonly reply: (encodedReply: string) => KvReply;
 }
 
 /** Makes the key of the one that was declared, which lies with it. */
@@ -68,13 +68,19 @@ export function asScript(request: KvRequest, builds: boolean, isLong: boolean): 
       },
     },
     meaning: (reply) => {
-      assert(reply.type === 'transaction' && reply.told !== undefined, 'a script is answered with what it tells');
-      const told = Buffer.from(reply.told).toString('latin1');
-      if (told.startsWith('-ERR value is not an integer') || told.startsWith('-ERR increment or decrement would')) {
-        return new DcacheError('INVALID_ARGUMENT', told);
+      assert(
+        reply.type === 'transaction' && reply.encodedReply !== undefined,
+        'a script is answered with what it tells',
+      );
+      const encodedReply = Buffer.from(reply.encodedReply).toString('latin1');
+      if (
+        encodedReply.startsWith('-ERR value is not an integer') ||
+        encodedReply.startsWith('-ERR increment or decrement would')
+      ) {
+        return new DcacheError('INVALID_ARGUMENT', encodedReply);
       }
-      assert(!told.startsWith('-'), told);
-      return script.reply(told.replace(/^[:+]|^\$\d+\r\n/, '').replace(/\r\n$/, ''));
+      assert(!encodedReply.startsWith('-'), encodedReply);
+      return script.reply(encodedReply.replace(/^[:+]|^\$\d+\r\n/, '').replace(/\r\n$/, ''));
     },
   };
 }
@@ -89,8 +95,13 @@ function scriptOf(request: KvRequest): Script | undefined {
       if (condition.type === 'absent' && condition.miss !== undefined) return undefined;
       if (condition.type === 'version' || lifetime.type === 'keep' || lifetime.type === 'until') return undefined;
       const times = lifetime.type === 'ttl' ? [String(lifetime.ttlMs)] : [];
-      const reply = (told: string): KvReply => {
-        return { type: 'set', applied: told.startsWith('1'), version: UNSEEN, old: valueIn(told.slice(1)) };
+      const reply = (encodedReply: string): KvReply => {
+        return {
+          type: 'set',
+          applied: encodedReply.startsWith('1'),
+          version: UNSEEN,
+          old: valueIn(encodedReply.slice(1)),
+        };
       };
       return { text: SET, args: [value, condition.type, ...times], reply };
     }
@@ -98,18 +109,22 @@ function scriptOf(request: KvRequest): Script | undefined {
       if (request.condition.type !== 'always') return undefined;
       return {
         text: "return redis.call('DEL', KEYS[1])",
-        reply: (told) => ({ type: 'delete', deleted: told === '1' }),
+        reply: (encodedReply) => ({ type: 'delete', deleted: encodedReply === '1' }),
       };
     case 'increment': {
       const text = "return redis.call('INCRBY', KEYS[1], ARGV[1]) and redis.call('GET', KEYS[1])";
-      const reply = (told: string): KvReply => ({ type: 'increment', value: BigInt(told), version: UNSEEN });
+      const reply = (encodedReply: string): KvReply => ({
+        type: 'increment',
+        value: BigInt(encodedReply),
+        version: UNSEEN,
+      });
       return { text, args: [String(request.delta)], reply };
     }
     case 'append':
       return {
         text: APPEND,
         args: [request.value],
-        reply: (told) => ({ type: 'append', valueBytes: Number(told), version: UNSEEN }),
+        reply: (encodedReply) => ({ type: 'append', valueBytes: Number(encodedReply), version: UNSEEN }),
       };
     default:
       return undefined;

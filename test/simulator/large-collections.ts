@@ -54,9 +54,9 @@ export class LargeCollections {
     );
     const onReply = (reply: KvReply | DcacheError): void => {
       if (reply instanceof DcacheError || reply.type !== 'transaction') return;
-      const told = Buffer.from(reply.told ?? []).toString();
-      if (!told.startsWith(':')) this.fail(INVARIANT, `${name}: ${told}`);
-      else if (Number(told.slice(1)) >= 55) this.reach.count('large collections changed or ended');
+      const encodedReply = Buffer.from(reply.encodedReply ?? []).toString();
+      if (!encodedReply.startsWith(':')) this.fail(INVARIANT, `${name}: ${encodedReply}`);
+      else if (Number(encodedReply.slice(1)) >= 55) this.reach.count('large collections changed or ended');
     };
     const key = Buffer.from('{large}');
     return {

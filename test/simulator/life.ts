@@ -12,10 +12,10 @@ import type { Logger } from '../../src/base/log.js';
 import { NULL_METRICS } from '../../src/base/metrics.js';
 import type { Prng } from '../../src/base/prng.js';
 import type { NodeReport } from '../../src/cluster/discovery/directory.js';
-import type { Founder, Speaker } from '../../src/cluster/speaker.js';
+import type { Founder, NodeIdentity } from '../../src/cluster/speaker.js';
 import type { ClusterView } from '../../src/cluster/view.js';
 import { RpcServer, type KvPlane } from '../../src/actors/rpc-server.js';
-import { TopologyNews, topologyOf } from '../../src/service/topology.js';
+import { TopologyUpdates, topologyOf } from '../../src/service/topology.js';
 import type { MemoryRules } from '../../src/store/reclaim/memory-cap.js';
 import type { KvReply, KvRequest } from '../../src/store/requests.js';
 import { KeyWatch } from '../../src/store/watch/key-watch.js';
@@ -52,7 +52,7 @@ export interface LifeWorld extends PeerWorld, RequestWorld {
 
 export interface LifeOptions {
   readonly host: string;
-  readonly speaker: Speaker;
+  readonly speaker: NodeIdentity;
   readonly founders: readonly Founder[];
   /** As --replace has it: with an empty disk it takes the place of the node that had its name at another address. */
   readonly replaces: boolean;
@@ -159,7 +159,7 @@ export class Life implements PeerListener {
         files: new SimSnapshotFiles(disk.folder, this.controlThread, parameters.disk.maxFileStepMs, prng.fork()),
         scheduler: this.controlThread,
         logger: world.logger.child(`${host} control`),
-        mainPulse: () => this.pulse,
+        mainLiveness: () => this.pulse,
         publishLease: () => undefined,
         newClusterId: () => Array.from({ length: 4 }, () => prng.uint32().toString(16).padStart(8, '0')).join(''),
         close: () => Promise.resolve(),
@@ -172,7 +172,7 @@ export class Life implements PeerListener {
     world.onLife(this);
   }
 
-  get topology(): TopologyNews {
+  get topology(): TopologyUpdates {
     return this.service.topology;
   }
 
@@ -209,7 +209,7 @@ export class Life implements PeerListener {
 
   execute(request: KvRequest, timeoutMs: number, forwarded: boolean): Promise<KvReply> {
     // As the RPC server does.
-    const known = request.type === 'get' ? this.plane.readAtOnce?.(request) : undefined;
+    const known = request.type === 'get' ? this.plane.tryFastGet?.(request) : undefined;
     return known === undefined ? execute(this.plane, request, timeoutMs, forwarded) : Promise.resolve(known);
   }
 
@@ -269,7 +269,7 @@ export class Life implements PeerListener {
         return currentView();
       },
     };
-    const topology = new TopologyNews(() =>
+    const topology = new TopologyUpdates(() =>
       topologyOf(mode, { currentView: this.view, map: this.plane.map, appliedIndex: 0 }),
     );
     return new RpcServer(plane, topology, NULL_METRICS);
@@ -303,7 +303,7 @@ export class Life implements PeerListener {
   private onEvents(events: readonly ControlEvent[]): void {
     for (const event of events) if (event.type === 'view') this.view = event.view;
     this.plane.onEvents(events);
-    if (events.some(({ type }) => type === 'view' || type === 'map')) this.topology.maybeTell();
+    if (events.some(({ type }) => type === 'view' || type === 'map')) this.topology.maybePublish();
   }
 
   private check(event: ControlEvent): void {

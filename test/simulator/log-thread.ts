@@ -1,5 +1,5 @@
 /** The Raft log of ecc mode in the simulator: a copy in the control thread, and a thread that writes to the simulated disk. */
-import type { ControlParts } from '../../src/actors/control/control-options.js';
+import type { ControlDeps } from '../../src/actors/control/control-options.js';
 import { logActivityPublisher, newLogActivityMemory } from '../../src/actors/control/log-watch.js';
 import { applyLogWrite, contentsOf, type LogWrite } from '../../src/raft/log-writes.js';
 import { WriteBehindLog } from '../../src/raft/write-behind-log.js';
@@ -14,7 +14,7 @@ export function logInThread(
   thread: SimThread,
   toLog: Hop,
   toControl: Hop,
-): Pick<ControlParts, 'log' | 'logActivity'> {
+): Pick<ControlDeps, 'log' | 'logActivity'> {
   const logActivity = newLogActivityMemory();
   const publish = logActivityPublisher(logActivity);
   const queue: { readonly write: LogWrite; readonly onDurable: () => void }[] = [];

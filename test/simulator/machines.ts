@@ -2,14 +2,14 @@
  * The machines of a run with their addresses, which all its clusters share. A node is at home on one of them; when it has moved away, the
  * next to come may be of another cluster, while others still call there.
  */
-import { MAX_PLACES, place, type Place } from '../../src/cluster/default-layout.js';
+import { MAX_DEFAULT_NODES, defaultNode, type DefaultNode } from '../../src/cluster/default-layout.js';
 import { assert } from '../../src/base/assert.js';
 import type { Prng } from '../../src/base/prng.js';
 import type { SimDataLinks } from './ecc/data-links.js';
 import type { SimNode } from './node.js';
 
 export interface Machine {
-  readonly addresses: Place;
+  readonly addresses: DefaultNode;
   /** The node that is at home there, whether it runs or not. */
   node: SimNode | undefined;
   /** The cluster of the last one. */
@@ -23,8 +23,8 @@ export class Machines {
   private readonly byAddress = new Map<string, Machine>();
 
   constructor() {
-    this.all = Array.from({ length: MAX_PLACES }, (_, i) => ({
-      addresses: place(i + 1),
+    this.all = Array.from({ length: MAX_DEFAULT_NODES }, (_, i) => ({
+      addresses: defaultNode(i + 1),
       node: undefined,
       cluster: undefined,
     }));

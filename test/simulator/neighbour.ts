@@ -22,7 +22,7 @@ const FIRST_CLIENT = 101;
 const CLIENTS = 2;
 const KEYS = 4;
 
-export interface NeighbourParts {
+export interface NeighbourDeps {
   readonly seed: number;
   readonly print: ((line: string) => void) | undefined;
   readonly logger: Logger | undefined;
@@ -31,19 +31,19 @@ export interface NeighbourParts {
 }
 
 /** Lets the neighbour of `first` come, if the run has one. */
-export function expectNeighbour(first: World, parts: NeighbourParts): void {
+export function expectNeighbour(first: World, deps: NeighbourDeps): void {
   const { time, machines, parameters } = first;
   const begin = (): void => {
-    const print = parts.print && ((line: string): void => parts.print?.(`    ${line}`));
+    const print = deps.print && ((line: string): void => deps.print?.(`    ${line}`));
     const trace = new Trace(print);
-    const world = new World(parts.seed, parametersOf(parameters), {
+    const world = new World(deps.seed, parametersOf(parameters), {
       trace,
-      logger: parts.logger,
+      logger: deps.logger,
       name: NAME,
       beside: first,
     });
     const neighbour = new SimCluster(world, FIRST_CLIENT);
-    parts.onBegun(neighbour);
+    deps.onBegun(neighbour);
     neighbour.start();
   };
   const look = (): void => {

@@ -8,7 +8,7 @@ import type { JoinAnswer, PeerAddress, PeerHandler, PeerTransport } from '../../
 import { DcacheError } from '../../src/base/errors.js';
 import type { Incarnation } from '../../src/base/ids.js';
 import type { Prng } from '../../src/base/prng.js';
-import type { Speaker } from '../../src/cluster/speaker.js';
+import type { NodeIdentity } from '../../src/cluster/speaker.js';
 import { decodePeerMessage, encodePeerMessage } from '../../src/raft/message-codec.js';
 import type { PeerMessage, SnapshotMessage } from '../../src/raft/messages.js';
 import { call, type Party } from './call.js';
@@ -50,7 +50,7 @@ export interface PeerWorld {
 /** One connection, to one life of the peer. */
 interface Session {
   readonly listener: PeerListener;
-  readonly speaker: Speaker;
+  readonly speaker: NodeIdentity;
   breaking: boolean;
 }
 
@@ -124,10 +124,10 @@ export class SimPeerTransport implements PeerTransport {
     return new Map(standing.map(([raftId, { peer }]) => [raftId, peer.controlAddress]));
   }
 
-  hello(controlAddress: string, timeoutMs: number): Promise<Speaker> {
+  hello(controlAddress: string, timeoutMs: number): Promise<NodeIdentity> {
     const speaker = this.speaker();
     return this.call(controlAddress, timeoutMs, ({ handler }) => {
-      handler.admitSpeaker(speaker);
+      handler.admitPeer(speaker);
       return handler.speaker();
     });
   }
@@ -176,7 +176,7 @@ export class SimPeerTransport implements PeerTransport {
     return true;
   }
 
-  private speaker(): Speaker {
+  private speaker(): NodeIdentity {
     if (this.handler === undefined) throw new Error('the transport is used before it serves');
     return this.handler.speaker();
   }
@@ -242,7 +242,7 @@ export class SimPeerTransport implements PeerTransport {
   private receive(link: Link, session: Session, deliver: (listener: PeerListener) => void): void {
     const { handler } = session.listener;
     try {
-      handler.admitSpeaker(session.speaker);
+      handler.admitPeer(session.speaker);
     } catch (error) {
       if (!(error instanceof DcacheError)) throw error;
       this.breakSoon(link, session, error);

@@ -12,7 +12,7 @@ import type { DictionaryCommand } from '../../src/cluster/dictionaries.js';
 import { decodeDictionaryCommand } from '../../src/cluster/dictionary-codec.js';
 import type { ValuePacker } from '../../src/compression/value-packer.js';
 import type { Entry } from '../../src/raft/types.js';
-import { KeyNews } from '../../src/store/watch/key-news.js';
+import { KeyEventBuffer } from '../../src/store/watch/key-news.js';
 import { MapStore } from '../oracle/map-store.js';
 import type { Caller, KvRequest, WriteReply } from '../../src/store/requests.js';
 import { SegmentKvStore } from '../../src/store/segment-kv-store.js';
@@ -26,7 +26,7 @@ import { MISHAPS } from './mishap-kinds.js';
 import type { SimNode } from './node.js';
 import { RequestSender } from './requests.js';
 import type { StoreKind } from './scenario/parameters.js';
-import type { PlaneParts, PlaneSetup, SimMode, SimPlane } from './sim-mode.js';
+import type { PlaneDeps, PlaneSetup, SimMode, SimPlane } from './sim-mode.js';
 import { scriptsOf } from './as-script.js';
 import { simCompression } from './sim-compression.js';
 import { SimSnapshotFiles } from './snapshot-files.js';
@@ -62,7 +62,7 @@ class WatchedStateMachine extends StateMachine {
 }
 
 /** Both keep the same promises: what fails on one alone is a defect of the store. */
-function newStore(kind: StoreKind, packer: ValuePacker, news: KeyNews): KvStore {
+function newStore(kind: StoreKind, packer: ValuePacker, news: KeyEventBuffer): KvStore {
   return kind === 'map' ? new MapStore() : new SegmentKvStore({ packer, news });
 }
 
@@ -74,7 +74,7 @@ class RaftSimPlane implements SimPlane {
   private readonly compression: Compression;
   private readonly dataSide: DataSide;
 
-  constructor(world: World, { host, thread, prng, clock, disk, memoryRules, ...parts }: PlaneParts) {
+  constructor(world: World, { host, thread, prng, clock, disk, memoryRules, ...parts }: PlaneDeps) {
     const submit = (requests: ControlRequests, onTaken: () => void): void => parts.submit(requests, onTaken);
     const compression: Compression = new Compression({
       options: world.parameters.compresses ? simCompression(thread, prng.fork()) : undefined,
@@ -83,7 +83,7 @@ class RaftSimPlane implements SimPlane {
       stores: () => (store instanceof SegmentKvStore ? [store.segmentStore] : []),
     });
     this.compression = compression;
-    const news = new KeyNews(parts.watch);
+    const news = new KeyEventBuffer(parts.watch);
     const store = newStore(world.parameters.store, compression.packer, news);
     this.stateMachine = new WatchedStateMachine(host, world.invariants, store);
     this.router = new Router({
@@ -152,9 +152,9 @@ export class RaftMode implements SimMode {
     return { mode: 'raft', dataAddress: '', k: 0, m: 0 };
   }
 
-  newPlane(parts: PlaneParts): PlaneSetup {
-    const plane = new RaftSimPlane(this.world, parts);
-    this.planes.set(parts.host, plane);
+  newPlane(deps: PlaneDeps): PlaneSetup {
+    const plane = new RaftSimPlane(this.world, deps);
+    this.planes.set(deps.host, plane);
     return { plane, controlOptions: {}, controlParts: {} };
   }
 

@@ -5,12 +5,12 @@
 import type { KvInput, KvResult } from '../checker/kv-model.js';
 import type { HistoryEvent } from '../checker/recorder.js';
 import type { ControlActor } from '../../src/actors/control/control-actor.js';
-import type { ControlOptions, ControlParts, ControlRequests } from '../../src/actors/control/control-options.js';
+import type { ControlOptions, ControlDeps, ControlRequests } from '../../src/actors/control/control-options.js';
 import type { ControlEvent } from '../../src/actors/control/events.js';
 import type { DataPlane } from '../../src/actors/data/data-plane.js';
 import type { Prng } from '../../src/base/prng.js';
 import type { Heartbeat } from '../../src/cluster/heartbeat.js';
-import type { Speaker } from '../../src/cluster/speaker.js';
+import type { NodeIdentity } from '../../src/cluster/speaker.js';
 import type { MemoryRules } from '../../src/store/reclaim/memory-cap.js';
 import type { PeerMessage } from '../../src/raft/messages.js';
 import type { KeyWatch } from '../../src/store/watch/key-watch.js';
@@ -23,12 +23,12 @@ import type { SimThread } from './thread.js';
 /** The data side of one life, on its main thread. */
 export type SimPlane = Pick<
   DataPlane,
-  'ask' | 'readAtOnce' | 'holdable' | 'whenSettled' | 'onEvents' | 'leave' | 'drain' | 'stop' | 'map'
+  'ask' | 'tryFastGet' | 'holdable' | 'whenSettled' | 'onEvents' | 'leave' | 'drain' | 'stop' | 'map'
 >;
 
-export interface PlaneParts {
+export interface PlaneDeps {
   readonly host: string;
-  readonly speaker: Speaker;
+  readonly speaker: NodeIdentity;
   readonly disk: SimDisk;
   readonly clock: WallClock;
   readonly thread: SimThread;
@@ -48,16 +48,16 @@ export interface PlaneParts {
 export interface PlaneSetup {
   readonly plane: SimPlane;
   readonly controlOptions: Partial<ControlOptions>;
-  readonly controlParts: Partial<ControlParts>;
+  readonly controlParts: Partial<ControlDeps>;
 }
 
 export interface SimMode {
   /** The part of a node's speaker that depends on the mode. @param dataAddress of its machine */
-  speaker(dataAddress: string): Pick<Speaker, 'mode' | 'dataAddress' | 'k' | 'm'>;
+  speaker(dataAddress: string): Pick<NodeIdentity, 'mode' | 'dataAddress' | 'k' | 'm'>;
   readonly mishaps: readonly Mishap[];
   /** Kinds of faults that there are. */
   readonly faults: readonly FaultKind[];
-  newPlane(parts: PlaneParts): PlaneSetup;
+  newPlane(deps: PlaneDeps): PlaneSetup;
   /** A control side tells its main thread. */
   onEvent(host: string, event: ControlEvent): void;
   /** A node has heard a heartbeat of another one. */

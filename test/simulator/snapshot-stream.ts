@@ -4,7 +4,7 @@
  */
 import type { PeerHandler, SnapshotReceiver } from '../../src/actors/control/ports.js';
 import { DcacheError } from '../../src/base/errors.js';
-import type { Speaker } from '../../src/cluster/speaker.js';
+import type { NodeIdentity } from '../../src/cluster/speaker.js';
 import { decodePeerMessage, encodePeerMessage } from '../../src/raft/message-codec.js';
 import type { SnapshotMessage } from '../../src/raft/messages.js';
 import type { Party } from './call.js';
@@ -13,7 +13,7 @@ export interface SnapshotStreamOptions {
   readonly from: Party;
   readonly to: Party;
   readonly handler: PeerHandler;
-  readonly speaker: Speaker;
+  readonly speaker: NodeIdentity;
   readonly message: SnapshotMessage;
   readonly pieces: AsyncIterable<Uint8Array>;
   /** Has the receiver do something, and waits for it. Rejects with a DcacheError. */
@@ -46,8 +46,8 @@ class ReceivingEnd {
     this.handler = handler;
   }
 
-  async open(speaker: Speaker, bytes: Uint8Array): Promise<void> {
-    this.handler.admitSpeaker(speaker);
+  async open(speaker: NodeIdentity, bytes: Uint8Array): Promise<void> {
+    this.handler.admitPeer(speaker);
     const message = decodePeerMessage(bytes);
     if (message.type !== 'snapshot') throw new DcacheError('INVALID_ARGUMENT', 'not a snapshot');
     const receiver = await this.handler.onSnapshotStream(message);

@@ -121,12 +121,12 @@ export class SimThread implements Scheduler {
     queueMicrotask(() => this.perform(task));
   }
 
-  nextTurn(task: () => void): void {
+  nextIteration(task: () => void): void {
     this.time.after(TURN_MS, () => this.post(task));
   }
 
   whenGathered(task: () => void): void {
-    this.nextTurn(task);
+    this.nextIteration(task);
   }
 
   after(delayMs: number, task: () => void): () => void {

@@ -43,7 +43,7 @@ export interface Defect {
   readonly atMs: number;
 }
 
-export interface WorldParts {
+export interface WorldDeps {
   /** Unlike that of any other cluster of the run. */
   readonly name: string;
   readonly trace: Trace;
@@ -87,7 +87,7 @@ export class World implements LifeWorld {
   private diskCount = 0;
   private firstDefect: Defect | undefined;
 
-  constructor(seed: number, parameters: Parameters, { name, trace, logger = NULL_LOGGER, beside }: WorldParts) {
+  constructor(seed: number, parameters: Parameters, { name, trace, logger = NULL_LOGGER, beside }: WorldDeps) {
     this.name = name;
     this.time = beside?.time ?? new VirtualTime();
     this.machines = beside?.machines ?? new Machines();

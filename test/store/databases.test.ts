@@ -1,15 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { bytesEqual } from '../../src/base/bytes.js';
 import { partitionNumber, slotOf } from '../../src/cluster/slots.js';
-import {
-  countedAnew,
-  databaseOf,
-  DATABASES,
-  keyIn,
-  nameOf,
-  NONE_MARKED,
-  shownName,
-} from '../../src/store/databases.js';
+import { recounted, databaseOf, DATABASES, keyIn, nameOf, NONE_MARKED, shownName } from '../../src/store/databases.js';
 import { bytes } from './store-fixture.js';
 
 const ALL = Array.from({ length: DATABASES }, (_, database) => database);
@@ -55,8 +47,8 @@ describe('the slot of a key', () => {
 
 test('keys of other databases are counted, and nothing is kept where there are none', () => {
   const [one, other] = [keyIn(1, bytes('a')), keyIn(15, bytes('a'))];
-  expect(countedAnew(NONE_MARKED, bytes('ÿ'), 1)).toBe(NONE_MARKED);
-  const counts = countedAnew(countedAnew(countedAnew(NONE_MARKED, one, 1), other, 1), other, 1);
+  expect(recounted(NONE_MARKED, bytes('ÿ'), 1)).toBe(NONE_MARKED);
+  const counts = recounted(recounted(recounted(NONE_MARKED, one, 1), other, 1), other, 1);
   expect(counts).toEqual([1, ...new Array<number>(13).fill(0), 2]);
-  expect([one, other, other].reduce((left, key) => countedAnew(left, key, -1), counts)).toBe(NONE_MARKED);
+  expect([one, other, other].reduce((left, key) => recounted(left, key, -1), counts)).toBe(NONE_MARKED);
 });

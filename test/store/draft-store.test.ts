@@ -1,7 +1,7 @@
 /** A draft of hashes, which reads only the fields that are asked for, does to the keys what was done to it. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { DraftStore } from '../../src/store/draft-store.js';
+import { TransactionOverlay } from '../../src/store/draft-store.js';
 import type { Collection } from '../../src/store/collection.js';
 import { fieldsIn } from '../../src/store/hashes/fields.js';
 import { valuesIn } from '../../src/store/hashes/hash-answers.js';
@@ -67,11 +67,11 @@ test('whatever is asked, the draft answers as the store would, and leaves the sa
       fc.array(someRequest, { maxLength: 8 }),
       (before, requests) => {
         const [expected, store] = [newStore(before), newStore(before)];
-        const draft = new DraftStore();
+        const draft = new TransactionOverlay();
         draft.begin((request) => store.read(request, NOW_MS), NOW_MS);
         for (const request of requests) {
           const answer = isWrite(request) ? expected.apply(request) : expected.read(request, NOW_MS);
-          expect(told(draft.carryOut(request), request)).toEqual(told(answer as KeyReply, request));
+          expect(told(draft.execute(request), request)).toEqual(told(answer as KeyReply, request));
         }
         const changes = draft.changes();
         if (changes.length > 0) {
@@ -98,16 +98,16 @@ test('collections that change, end and take the names of each other are left as 
   fc.assert(
     fc.property(steps, fc.boolean(), (all, knowsCollections) => {
       const [expected, store] = [newStore(before), newStore(before)];
-      const draft = new DraftStore();
+      const draft = new TransactionOverlay();
       draft.begin((request) => store.read(request, NOW_MS), NOW_MS, knowsCollections);
       for (const [to, step] of all) {
         const renames = step instanceof Uint8Array;
-        if (renames && (step === to || !('fieldCount' in draft.carryOut({ type: 'inspect', key: step })))) continue;
+        if (renames && (step === to || !('fieldCount' in draft.execute({ type: 'inspect', key: step })))) continue;
         const request: KeyRequest = renames
-          ? { type: 'change-hash', key: to, change: { type: 'take-over', from: step } }
+          ? { type: 'change-hash', key: to, change: { type: 'rename', from: step } }
           : { ...step, key: to };
         if (to === keys[0]) draft.nextScript();
-        draft.carryOut(request);
+        draft.execute(request);
         if (isWrite(request)) expected.apply(request);
       }
       store.apply({ type: 'transaction', key: KEY, unchanged: draft.seen, requests: draft.changes() });
@@ -126,8 +126,8 @@ test('a field that changes again and again is written once', () => {
     };
   };
   const store = newStore([setting('first')]);
-  const draft = new DraftStore();
+  const draft = new TransactionOverlay();
   draft.begin((request) => store.read(request, NOW_MS), NOW_MS);
-  for (let i = 1; i <= 100; i++) draft.carryOut(setting(`${i}`));
+  for (let i = 1; i <= 100; i++) draft.execute(setting(`${i}`));
   expect(draft.changes()).toEqual([setting('100')]);
 });

@@ -21,9 +21,9 @@ test('only plain deletes at the end are taken out', () => {
 test('every key that is left is known, whatever its length', () => {
   const keys = [1, 2, 127, 128, 129, 1_000, 3].map((length) => 'k'.repeat(length));
   const deletes = deletesOf(keys);
-  expect(deletes.carryOut(new MapStore(), 1)).toBe(true);
+  expect(deletes.execute(new MapStore(), 1)).toBe(true);
   expect(keys.slice(1).filter((key) => !deletes.mayHave(Buffer.from(key)))).toEqual([]);
-  expect(deletes.carryOut(new MapStore(), keys.length - 1)).toBe(false);
+  expect(deletes.execute(new MapStore(), keys.length - 1)).toBe(false);
 });
 
 test('few other keys are taken for one of 200,000', () => {

@@ -1,7 +1,7 @@
 /** Values that are stored packed: clients see what they have written, whatever is done to it. */
 import { beforeEach, describe, expect, test } from 'vitest';
 import { ValuePacker } from '../../src/compression/value-packer.js';
-import { packedAnew, Repacking, storeAnew } from '../../src/store/repacking.js';
+import { repacked, Repacking, storeRepacked } from '../../src/store/repacking.js';
 import { RECORD_PACKED, RECORD_VALUE } from '../../src/store/record.js';
 import type { SegmentStore } from '../../src/store/segment-store.js';
 import { bytes, smallStore } from './store-fixture.js';
@@ -59,8 +59,8 @@ describe('with a new dictionary', () => {
     let steps = 0;
     for (; repacking.isDue; steps++) {
       repacking.step(store, (key) => {
-        const value = packedAnew(store, key, (plain) => packer.pack(plain, 500));
-        if (value !== undefined) storeAnew(store, key, value);
+        const value = repacked(store, key, (plain) => packer.pack(plain, 500));
+        if (value !== undefined) storeRepacked(store, key, value);
       });
     }
     expect(repacking.clearedBelow).toBe(2);
@@ -97,10 +97,10 @@ describe('with a new dictionary', () => {
     before.take([{ number: 1, bytes: bytes(COMMON) }], 1);
     while (repacking.isDue) {
       repacking.step(store, (key) =>
-        storeAnew(
+        storeRepacked(
           store,
           key,
-          packedAnew(store, key, (plain) => before.pack(plain, 500))!,
+          repacked(store, key, (plain) => before.pack(plain, 500))!,
         ),
       );
     }

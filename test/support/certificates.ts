@@ -2,7 +2,7 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { newAuthority, signedBy, type CertificateAndKey } from '../../src/cli/certificate-authority.js';
+import { newCertificateAuthority, signedBy, type CertificateAndKey } from '../../src/cli/certificate-authority.js';
 
 const DAY_MS = 86_400_000;
 
@@ -24,7 +24,7 @@ export class TestAuthority {
 
   static async make(): Promise<TestAuthority> {
     const from = new Date(Date.now() - 100 * DAY_MS);
-    return new TestAuthority(await newAuthority('test', { from, to: new Date(Date.now() + 100 * DAY_MS) }));
+    return new TestAuthority(await newCertificateAuthority('test', { from, to: new Date(Date.now() + 100 * DAY_MS) }));
   }
 
   /** Path of its certificate. */

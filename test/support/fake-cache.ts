@@ -4,12 +4,12 @@ import type { ClusterAdmin } from '../../src/service/cluster-admin.js';
 import { NEWEST_CLUSTER_VERSION } from '../../src/cluster/cluster-version.js';
 import { RpcServer, type KvPlane } from '../../src/actors/rpc-server.js';
 import type { Access } from '../../src/service/access.js';
-import { TopologyNews, type Topology } from '../../src/service/topology.js';
+import { TopologyUpdates, type Topology } from '../../src/service/topology.js';
 import { raftTopology } from './topology.js';
 import { askBy, type Execute } from './callers.js';
 
 /** Counts who listens: each session does. */
-class CountedNews extends TopologyNews {
+class CountedNews extends TopologyUpdates {
   private readonly open = new Set<() => void>();
 
   get listening(): number {
@@ -39,7 +39,7 @@ export class FakeCache {
   constructor(execute: Execute, topology = raftTopology(), access?: Access) {
     this.topology = topology;
     this.news = new CountedNews(() => this.topology);
-    this.news.maybeTell();
+    this.news.maybePublish();
     const notServing = (): string | undefined => this.notServing;
     const clusterId = (): string => this.topology.clusterId || this.clusterId;
     const clusterVersion = (): number => this.clusterVersion;
@@ -62,7 +62,7 @@ export class FakeCache {
 
   setTopology(topology: Topology): void {
     this.topology = topology;
-    this.news.maybeTell();
+    this.news.maybePublish();
   }
 }
 

@@ -1,10 +1,10 @@
 /** Channels and waits of a node that a test makes up: its setting is in force as soon as it is asked for. */
-import { PubSub, type PubSubParts } from '../../src/links/pubsub/pubsub.js';
+import { PubSub, type PubSubDeps } from '../../src/links/pubsub/pubsub.js';
 import { PLAIN } from '../../src/security/dialer.js';
 import { NULL_LOGGER } from '../../src/base/log.js';
 import { KeyWatch } from '../../src/store/watch/key-watch.js';
 
-export function newPubSub(topology: PubSubParts['topology'], ownAddress = '', watch = new KeyWatch()): PubSub {
+export function newPubSub(topology: PubSubDeps['topology'], ownAddress = '', watch = new KeyWatch()): PubSub {
   const setKeyEvents = (letters: string): Promise<void> => Promise.resolve(pubSub.notifications.onSetting(letters));
   const pubSub = new PubSub({ topology, ownAddress, watch, setKeyEvents, dialer: PLAIN, logger: NULL_LOGGER });
   return pubSub;

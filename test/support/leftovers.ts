@@ -1,7 +1,7 @@
 /** I26: once nothing is due, every bucket of a store belongs to a key, and to one. */
 import { headOver } from '../../src/store/hashes/bucket-records.js';
 import { decodeHashHead } from '../../src/store/hashes/hash-head.js';
-import { RECORD_BUCKET, RECORD_HASH_HEAD, RECORD_REMAINS, RecordView } from '../../src/store/record.js';
+import { RECORD_BUCKET, RECORD_HASH_HEAD, RECORD_LAZY_FREE, RecordView } from '../../src/store/record.js';
 import type { SegmentStore } from '../../src/store/segment-store.js';
 
 /** What is left of collections that have ended, or lacks of those that have not; undefined: nothing. All segments are here, and none was ever lost. */
@@ -12,7 +12,7 @@ export function leftoversIn({ partition, cap }: SegmentStore): string | undefine
     for (let offset = 0; offset < segment.length && segment.liveBytes > 0; offset += view.sizeBytes) {
       view.read(segment.bytes, offset);
       if (!segment.isLive(offset)) continue;
-      if (view.kind === RECORD_REMAINS) return 'remains of a collection are not cleared';
+      if (view.kind === RECORD_LAZY_FREE) return 'remains of a collection are not cleared';
       if (view.kind === RECORD_HASH_HEAD) unclaimedBytes -= decodeHashHead(view).storedBytes;
       if (view.kind !== RECORD_BUCKET) continue;
       if (headOver(partition, view) !== 0) unclaimedBytes += view.sizeBytes;

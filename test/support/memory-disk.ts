@@ -2,7 +2,7 @@
 import type { ValueDisk } from '../../src/actors/ecc/disk/value-disk.js';
 import type { Prng } from '../../src/base/prng.js';
 import type { ReadImage } from '../../src/replication/image-codec.js';
-import { JournalReplay, type ReplayParts } from '../../src/replication/journal-replay.js';
+import { JournalReplay, type ReplayDeps } from '../../src/replication/journal-replay.js';
 import { imageIn } from './images.js';
 
 /** What is flushed. Bytes are never changed. */
@@ -18,9 +18,9 @@ export class ValueFiles {
   }
 
   /** As a process does that starts. */
-  read(parts: ReplayParts): ReturnType<JournalReplay['finish']> & { readonly damagedFiles: readonly number[] } {
-    const images: ReadImage[] = [...this.images.values()].map((bytes) => imageIn(bytes, parts));
-    const replay = new JournalReplay(images, parts);
+  read(deps: ReplayDeps): ReturnType<JournalReplay['finish']> & { readonly damagedFiles: readonly number[] } {
+    const images: ReadImage[] = [...this.images.values()].map((bytes) => imageIn(bytes, deps));
+    const replay = new JournalReplay(images, deps);
     for (const [file, bytes] of [...this.journal].sort(([a], [b]) => a - b))
       Array.from(replay.take(file, bytes.slice()));
     return { ...replay.finish(), damagedFiles: replay.damagedFiles };

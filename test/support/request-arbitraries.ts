@@ -5,7 +5,7 @@ import {
   LIFETIME_CONDITIONS,
   type Condition,
   type HashChange,
-  type HashQuestion,
+  type FieldQuery,
   type KeyReply,
   type KeyRequest,
   type KvReply,
@@ -107,9 +107,9 @@ const someKeyWrite: fc.Arbitrary<Exclude<KeyRequest, { type: 'get' | 'inspect' }
   fc.record({ type: fc.constant('change-hash' as const), key: someKey, change: someHashChange }),
 );
 
-const someHashQuestion: fc.Arbitrary<HashQuestion> = fc.oneof(
+const someHashQuestion: fc.Arbitrary<FieldQuery> = fc.oneof(
   fc.record({ type: fc.constant('fields' as const), names: someNames }),
-  fc.constantFrom<HashQuestion>({ type: 'all' }, { type: 'any' }),
+  fc.constantFrom<FieldQuery>({ type: 'all' }, { type: 'any' }),
   fc.record({
     type: fc.constant('page' as const),
     from: fc.integer({ min: 0, max: 2 ** 32 }),
@@ -268,7 +268,7 @@ export const someReply: fc.Arbitrary<Exclude<KvReply, { type: 'rejected' | 'pinn
   }),
   fc
     .uint8Array({ maxLength: 9 })
-    .map((told) => ({ type: 'transaction' as const, replies: [] as readonly KeyReply[], told })),
+    .map((encodedReply) => ({ type: 'transaction' as const, replies: [] as readonly KeyReply[], encodedReply })),
   fc.record({
     type: fc.constant('scan' as const),
     entries: fc.array(someScanEntry, { maxLength: 4 }),

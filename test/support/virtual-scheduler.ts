@@ -18,12 +18,12 @@ export class VirtualScheduler implements Scheduler {
     this.thisTurn.push(task);
   }
 
-  nextTurn(task: () => void): void {
+  nextIteration(task: () => void): void {
     this.otherTurns.push(task);
   }
 
   whenGathered(task: () => void): void {
-    this.nextTurn(task);
+    this.nextIteration(task);
   }
 
   after(delayMs: number, task: () => void): () => void {

@@ -14,7 +14,7 @@ import type { ClusterView } from '../../cluster/view.js';
 import type { Trial, TrialJob } from '../../compression/dictionary-trial.js';
 import { ValuePacker } from '../../compression/value-packer.js';
 import type { LoggedWrite } from '../../store/logged-writes.js';
-import { packedAnew, Repacking } from '../../store/repacking.js';
+import { repacked, Repacking } from '../../store/repacking.js';
 import type { SegmentStore } from '../../store/segment-store.js';
 import type { ControlRequests } from '../control/control-options.js';
 import type { Scheduler } from '../runtime/scheduler.js';
@@ -38,7 +38,7 @@ export interface CompressionOptions {
   readonly looksAtOnce?: number;
 }
 
-export interface CompressionParts {
+export interface CompressionDeps {
   /** Undefined: values are read, and stay as they are. */
   readonly options: CompressionOptions | undefined;
   readonly scheduler: Scheduler;
@@ -61,7 +61,7 @@ export class Compression {
   readonly repacking: LoggedRepacking;
   private readonly looksAtOnce: number | undefined;
 
-  constructor({ options, scheduler, logger, metrics, mostBytes, view, stores, submit }: CompressionParts) {
+  constructor({ options, scheduler, logger, metrics, mostBytes, view, stores, submit }: CompressionDeps) {
     const { packer, keeper } = this;
     const rules = options?.rules ?? NO_COMPRESSION;
     this.looksAtOnce = options?.looksAtOnce;
@@ -120,7 +120,7 @@ export class Compression {
   }
 }
 
-interface LoggedRepackingParts {
+interface LoggedRepackingDeps {
   newRepacking(): Repacking;
   readonly writes: Pick<PackedWrites, 'pack'>;
   /** What this node has applied. */
@@ -134,12 +134,12 @@ interface LoggedRepackingParts {
  * nothing needs an earlier dictionary any more, that it goes.
  */
 export class LoggedRepacking {
-  private readonly parts: LoggedRepackingParts;
+  private readonly deps: LoggedRepackingDeps;
   /** While this node leads; another leader may have changed anything before. */
   private repacking: Repacking | undefined;
 
-  constructor(parts: LoggedRepackingParts) {
-    this.parts = parts;
+  constructor(deps: LoggedRepackingDeps) {
+    this.deps = deps;
   }
 
   onFollowing(): void {
@@ -151,22 +151,22 @@ export class LoggedRepacking {
    * comes after a dictionary was asked to go: once that is applied, so is this, and a log that lags behind is not asked again and again.
    */
   next(): readonly LoggedWrite[] | undefined {
-    const { writes: packed } = this.parts;
-    this.repacking ??= this.parts.newRepacking();
+    const { writes: packed } = this.deps;
+    this.repacking ??= this.deps.newRepacking();
     if (!this.repacking.isDue) return this.dropUnneeded(this.repacking.clearedBelow) ? [] : undefined;
-    const store = this.parts.store();
+    const store = this.deps.store();
     const writes: LoggedWrite[] = [];
     this.repacking.step(store, (key) => {
-      const value = packedAnew(store, key, (plain) => packed.pack(key, plain));
+      const value = repacked(store, key, (plain) => packed.pack(key, plain));
       if (value !== undefined) writes.push({ type: 'repack', key, ...value });
     });
     return writes.length === 0 ? undefined : writes;
   }
 
   private dropUnneeded(clearedBelow: number): boolean {
-    const number = closedDictionaries(this.parts.dictionaries()).find((closed) => closed < clearedBelow);
+    const number = closedDictionaries(this.deps.dictionaries()).find((closed) => closed < clearedBelow);
     if (number === undefined) return false;
-    this.parts.propose({ type: 'drop-dictionary', number });
+    this.deps.propose({ type: 'drop-dictionary', number });
     return true;
   }
 }

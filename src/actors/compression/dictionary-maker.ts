@@ -38,7 +38,7 @@ const CHANGED_SHARE = 1 / 4;
 /** A new dictionary keeps at most so much of what values take with the present one. */
 const WORTH_CHANGING = 0.9;
 
-export interface DictionaryMakerParts {
+export interface DictionaryMakerDeps {
   /** This node packs values. */
   readonly isOn: boolean;
   readonly timings: DictionaryTimings;
@@ -57,7 +57,7 @@ export interface DictionaryMakerParts {
 }
 
 export class DictionaryMaker {
-  private readonly parts: DictionaryMakerParts;
+  private readonly deps: DictionaryMakerDeps;
   private cancel: () => void = () => undefined;
   private nextTrialMs = -Infinity;
   /** Where what is stored has changed. */
@@ -70,13 +70,13 @@ export class DictionaryMaker {
   private isTrying = false;
   private stopped = false;
 
-  constructor(parts: DictionaryMakerParts) {
-    this.parts = parts;
-    this.pauseMs = parts.timings.changedMs;
+  constructor(deps: DictionaryMakerDeps) {
+    this.deps = deps;
+    this.pauseMs = deps.timings.changedMs;
   }
 
   start(): void {
-    const { scheduler, timings } = this.parts;
+    const { scheduler, timings } = this.deps;
     this.cancel = scheduler.after(timings.lookMs, () => {
       if (this.stopped) return;
       this.look();
@@ -90,11 +90,11 @@ export class DictionaryMaker {
   }
 
   private look(): void {
-    const { isOn, scheduler, timings, stores, leads } = this.parts;
+    const { isOn, scheduler, timings, stores, leads } = this.deps;
     if (this.isTrying || !leads()) return;
-    const { open, list } = this.parts.dictionaries();
+    const { open, list } = this.deps.dictionaries();
     if (!isOn) {
-      if (open !== 0) this.parts.propose({ type: 'close-dictionary', number: open });
+      if (open !== 0) this.deps.propose({ type: 'close-dictionary', number: open });
       return;
     }
     const nowMs = scheduler.nowMs();
@@ -113,20 +113,20 @@ export class DictionaryMaker {
     this.nextTrialMs = nowMs + timings.againMs;
     this.nextIfChangedMs = nowMs + this.pauseMs;
     this.pauseMs = Math.min(2 * this.pauseMs, timings.againMs);
-    const values = sampleValues(sampled, timings.sampleBytes, this.parts.random);
+    const values = sampleValues(sampled, timings.sampleBytes, this.deps.random);
     void this.tryWith(values);
   }
 
   private async tryWith(values: readonly Uint8Array[]): Promise<void> {
-    const { logger, scheduler, timings } = this.parts;
-    const { list, open } = this.parts.dictionaries();
+    const { logger, scheduler, timings } = this.deps;
+    const { list, open } = this.deps.dictionaries();
     const present = list.find(({ number }) => number === open)?.bytes;
     this.isTrying = true;
     try {
-      const trial = await this.parts.tryDictionary({ values, present, mostBytes: LIMITS.maxDictionaryBytes });
+      const trial = await this.deps.tryDictionary({ values, present, mostBytes: LIMITS.maxDictionaryBytes });
       const { dictionary, share, presentShare } = trial;
-      const now = this.parts.dictionaries();
-      if (this.stopped || now.open !== open || !this.parts.leads()) return;
+      const now = this.deps.dictionaries();
+      if (this.stopped || now.open !== open || !this.deps.leads()) return;
       const isBetter = share <= presentShare * WORTH_CHANGING;
       const kept = { values: values.length, keptPercent: Math.round(share * 100) };
       logger.info(
@@ -136,7 +136,7 @@ export class DictionaryMaker {
       if (!isBetter) return;
       this.nextTrialMs = scheduler.nowMs() + timings.renewMs;
       this.pauseMs = timings.changedMs;
-      this.parts.propose({ type: 'open-dictionary', number: now.next, bytes: dictionary });
+      this.deps.propose({ type: 'open-dictionary', number: now.next, bytes: dictionary });
     } catch (error) {
       // Values stay as they are, and another try comes.
       logger.warn(errorFields(error), 'no dictionary could be made');

@@ -21,7 +21,7 @@ export interface PackedTotals {
 
 export const NO_COMPRESSION: CompressionRules = { isOn: false, exceptPrefixes: [] };
 
-export interface PackedWritesParts {
+export interface PackedWritesDeps {
   readonly packer: ValuePacker;
   readonly rules: CompressionRules;
   /** What fits a record. */
@@ -30,7 +30,7 @@ export interface PackedWritesParts {
 }
 
 export class PackedWrites {
-  private readonly parts: PackedWritesParts;
+  private readonly deps: PackedWritesDeps;
   private readonly before: Counter;
   private readonly after: Counter;
   private readonly seconds: Counter;
@@ -38,9 +38,9 @@ export class PackedWrites {
   private storedBytes = 0;
   private ms = 0;
 
-  constructor(parts: PackedWritesParts) {
-    this.parts = parts;
-    const { metrics } = parts;
+  constructor(deps: PackedWritesDeps) {
+    this.deps = deps;
+    const { metrics } = deps;
     this.before = metrics.counter('packedBytes', { as: 'raw' });
     this.after = metrics.counter('packedBytes', { as: 'stored' });
     this.seconds = metrics.counter('packingTime', {});
@@ -52,7 +52,7 @@ export class PackedWrites {
   }
 
   of(write: KeyWrite): KeyWrite {
-    const { packer, rules } = this.parts;
+    const { packer, rules } = this.deps;
     if (!rules.isOn || packer.number === 0) return write;
     if (write.type === 'set') return this.packed(write);
     if (write.type !== 'transaction' || !write.requests.some(({ type }) => type === 'set')) return write;
@@ -61,7 +61,7 @@ export class PackedWrites {
 
   /** What is to be stored of the value; undefined: it stays as it is. */
   pack(key: Uint8Array, value: Uint8Array): Uint8Array | undefined {
-    const { packer, rules, mostBytes } = this.parts;
+    const { packer, rules, mostBytes } = this.deps;
     if (!rules.isOn || packer.number === 0 || this.isExcepted(key)) return undefined;
     const startMs = performance.now();
     const packed = packer.pack(value, mostBytes);
@@ -82,7 +82,7 @@ export class PackedWrites {
   }
 
   private isExcepted(key: Uint8Array): boolean {
-    const { exceptPrefixes } = this.parts.rules;
+    const { exceptPrefixes } = this.deps.rules;
     return exceptPrefixes.some((prefix) => prefix.every((byte, i) => key[i] === byte));
   }
 }

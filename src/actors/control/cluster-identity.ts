@@ -9,13 +9,13 @@ import { ENTRY_KIND } from '../../base/entry-kind.js';
 import type { ClusterId, RaftId } from '../../base/ids.js';
 import { decodeMemberCommand, encodeMemberCommand } from '../../cluster/member-codec.js';
 import type { Member, MemberCommand } from '../../cluster/members.js';
-import type { Speaker } from '../../cluster/speaker.js';
+import type { NodeIdentity } from '../../cluster/speaker.js';
 import type { LogBatch, RaftLog } from '../../raft/log-store.js';
 import { EMPTY_CONF_STATE, type ConfState, type Entry } from '../../raft/types.js';
 import { decodeDescription } from './snapshot-description.js';
 
 /** The outcome of finding a place: the raft id, and what the node knows of the cluster. */
-export type Place =
+export type Enrollment =
   | { readonly type: 'found'; readonly raftId: RaftId; readonly founders: readonly number[] }
   | {
       readonly type: 'joined';
@@ -26,13 +26,13 @@ export type Place =
 
 export class ClusterIdentity {
   private readonly log: RaftLog;
-  private self: Speaker;
+  private self: NodeIdentity;
   private readonly clusterVersion: () => number;
   /** The first founding entry in the log, while the node does not belong to its cluster for good. */
   private tentative: { readonly clusterId: ClusterId; readonly index: number } | undefined;
 
   /** @param clusterVersion as it has been applied */
-  constructor(log: RaftLog, self: Speaker, clusterVersion: () => number) {
+  constructor(log: RaftLog, self: NodeIdentity, clusterVersion: () => number) {
     this.log = log;
     this.self = self;
     this.clusterVersion = clusterVersion;
@@ -48,7 +48,7 @@ export class ClusterIdentity {
   }
 
   /** Asked for with everything that a peer sends. */
-  speaker(): Speaker {
+  speaker(): NodeIdentity {
     const { raftId, clusterId = '', self } = this;
     const clusterVersion = this.clusterVersion();
     if (raftId !== self.raftId || clusterId !== self.clusterId || clusterVersion !== self.clusterVersion) {
@@ -57,7 +57,7 @@ export class ClusterIdentity {
     return this.self;
   }
 
-  takePlace(place: Place): void {
+  takePlace(place: Enrollment): void {
     const { nodeId, mode } = this.self;
     const confState: ConfState = { ...EMPTY_CONF_STATE, voters: place.founders };
     const clusterId = place.type === 'joined' ? place.clusterId : undefined;

@@ -20,7 +20,7 @@ import { MemberTable } from './member-table.js';
 import { decodeDescription } from './snapshot-description.js';
 import type { SnapshotKeeper } from './snapshot-keeper.js';
 
-export interface ClusterStateParts {
+export interface ClusterStateDeps {
   readonly log: RaftLog;
   readonly identity: ClusterIdentity;
   readonly snapshots: SnapshotKeeper;
@@ -33,11 +33,11 @@ export class ClusterState {
   readonly map = new MapTable();
   readonly users = new UserTable();
   readonly dictionaries = new DictionaryTable();
-  private readonly parts: ClusterStateParts;
+  private readonly deps: ClusterStateDeps;
   private configuration: ConfState = EMPTY_CONF_STATE;
 
-  constructor(parts: ClusterStateParts) {
-    this.parts = parts;
+  constructor(deps: ClusterStateDeps) {
+    this.deps = deps;
   }
 
   get confState(): ConfState {
@@ -46,7 +46,7 @@ export class ClusterState {
 
   /** Takes the state with which the log begins. Returns the index that it is of. */
   begin(): number {
-    const { log } = this.parts;
+    const { log } = this.deps;
     const snapshot = log.snapshot();
     this.configuration = log.initialState().confState;
     this.restoreTables(snapshot);
@@ -56,7 +56,7 @@ export class ClusterState {
 
   onEntry(entry: Entry): void {
     if (this.members.onEntry(entry)) this.belongToCluster();
-    else if (this.dictionaries.onEntry(entry)) this.tellDictionaries(entry.index);
+    else if (this.dictionaries.onEntry(entry)) this.publishDictionaries(entry.index);
     else if (!this.map.onEntry(entry) && !this.users.onEntry(entry)) return;
     this.onConfiguration(entry.index);
   }
@@ -73,7 +73,7 @@ export class ClusterState {
     this.restoreTables(snapshot);
     this.belongToCluster();
     this.restore();
-    this.parts.onChanged();
+    this.deps.onChanged();
   }
 
   private restoreTables(snapshot: Snapshot | 'unavailable'): void {
@@ -81,26 +81,26 @@ export class ClusterState {
     this.map.restore(snapshot);
     this.users.restore(snapshot);
     this.dictionaries.restore(snapshot);
-    this.tellDictionaries(snapshot === 'unavailable' ? 0 : snapshot.metadata.index);
+    this.publishDictionaries(snapshot === 'unavailable' ? 0 : snapshot.metadata.index);
   }
 
   /** Before what is read with them, and after what was written without them. */
-  private tellDictionaries(index: number): void {
-    this.parts.emit({ type: 'dictionaries', index, dictionaries: this.dictionaries.current });
+  private publishDictionaries(index: number): void {
+    this.deps.emit({ type: 'dictionaries', index, dictionaries: this.dictionaries.current });
   }
 
   private belongToCluster(): void {
-    if (this.members.clusterId !== undefined) this.parts.identity.belongTo(this.members.clusterId);
+    if (this.members.clusterId !== undefined) this.deps.identity.belongTo(this.members.clusterId);
   }
 
   private onConfiguration(index: number): void {
     this.remember(index);
-    this.parts.onChanged();
+    this.deps.onChanged();
   }
 
   private remember(index: number): void {
     const { configuration: confState, members, map, users, dictionaries } = this;
-    this.parts.snapshots.onConfiguration({
+    this.deps.snapshots.onConfiguration({
       ...{ index, confState },
       ...{ members: members.snapshot(), map: map.current, users: users.current },
       dictionaries: dictionaries.current,
@@ -109,14 +109,14 @@ export class ClusterState {
 
   /** The data side is to begin with the file of the log's snapshot. */
   private restore(): void {
-    const { log, snapshots } = this.parts;
+    const { log, snapshots } = this.deps;
     const snapshot = log.snapshot();
     const index = snapshot === 'unavailable' ? 0 : snapshot.metadata.index;
     this.remember(index);
     const file = snapshots.currentFile();
     if (snapshot === 'unavailable' || file === undefined) return;
     snapshots.onRestore(file.name, index);
-    this.parts.emit({ type: 'restore', file, index, term: snapshot.metadata.term });
+    this.deps.emit({ type: 'restore', file, index, term: snapshot.metadata.term });
   }
 }
 

@@ -11,7 +11,7 @@ import type { Scheduler } from '../runtime/scheduler.js';
 /** At one in flight the next entry comes about a flush of the disk and two network hops later. */
 const HOLD_MS = 5;
 
-export class CommitNews {
+export class CommitNotices {
   private readonly scheduler: Scheduler;
   private readonly send: (messages: readonly PeerMessage[]) => void;
   /** The newest for each peer. */

@@ -12,7 +12,7 @@ import type { DataReport, GroupEpoch } from '../../cluster/heartbeat.js';
 import { overdueFlushMs } from '../../cluster/ecc-timings.js';
 import type { Persist } from '../../cluster/members.js';
 import type { LossPreview } from '../../cluster/loss-plan.js';
-import type { Speaker } from '../../cluster/speaker.js';
+import type { NodeIdentity } from '../../cluster/speaker.js';
 import type { UserChange, Users } from '../../cluster/users.js';
 import type { PeerMessage, SnapshotMessage } from '../../raft/messages.js';
 import type { NodeStatus } from '../../raft/status.js';
@@ -23,7 +23,7 @@ import { askRaft } from './ask-raft.js';
 import { ClusterIdentity } from './cluster-identity.js';
 import { ClusterState } from './cluster-state.js';
 import type { ControlMessage } from './control-message.js';
-import { type ControlOptions, type ControlParts, type ControlRequests } from './control-options.js';
+import { type ControlOptions, type ControlDeps, type ControlRequests } from './control-options.js';
 import type { ControlEvent } from './events.js';
 import { Founding } from './founding.js';
 import { JoinRequests } from './join-requests.js';
@@ -39,7 +39,7 @@ import { ViewPublisher } from './view-publisher.js';
 
 export class ControlActor implements PeerHandler {
   private readonly options: ControlOptions;
-  private readonly parts: ControlParts;
+  private readonly deps: ControlDeps;
   private readonly context: ActorContext<ControlEvent>;
   private readonly outbox: EventOutbox;
   private readonly identity: ClusterIdentity;
@@ -63,15 +63,15 @@ export class ControlActor implements PeerHandler {
   private nodeReport: NodeReport | undefined;
   private disposed = false;
 
-  constructor(options: ControlOptions, parts: ControlParts, context: ActorContext<ControlEvent>) {
+  constructor(options: ControlOptions, deps: ControlDeps, context: ActorContext<ControlEvent>) {
     this.options = options;
-    this.parts = parts;
+    this.deps = deps;
     this.context = context;
-    this.outbox = new EventOutbox(parts.scheduler, (event) => context.emit(event));
+    this.outbox = new EventOutbox(deps.scheduler, (event) => context.emit(event));
     this.prng = new Prng(options.seed);
-    this.identity = new ClusterIdentity(parts.log, options.speaker, () => this.state.members.version);
-    this.mainWatchdog = new MainWatchdog(parts.mainPulse, options.timings.hangMs, (hangs) => this.onMainHangs(hangs));
-    const { log, logActivity, files, logger } = parts;
+    this.identity = new ClusterIdentity(deps.log, options.speaker, () => this.state.members.version);
+    this.mainWatchdog = new MainWatchdog(deps.mainLiveness, options.timings.hangMs, (hangs) => this.onMainHangs(hangs));
+    const { log, logActivity, files, logger } = deps;
     if (logActivity !== undefined && options.ecc !== undefined) {
       this.logWatch = new LogWatch(logActivity, overdueFlushMs(options.ecc.timings), (isOverdue) => {
         if (isOverdue) this.handOverLeadership();
@@ -95,20 +95,20 @@ export class ControlActor implements PeerHandler {
       state: this.state,
       founders: options.founders,
       ecc: options.ecc,
-      connected: () => parts.transport.connected(),
+      connected: () => deps.transport.connected(),
       emit: (view) => this.outbox.emit({ type: 'view', view }),
     });
     this.knownPeers = new KnownPeers({
       self: options.speaker,
       founders: options.founders,
-      transport: parts.transport,
+      transport: deps.transport,
       onFound: (speaker) => {
         if (speaker.clusterId !== '' && speaker.clusterId === this.identity.clusterId) this.getToKnow(speaker);
       },
       onFailure: (error) => this.context.fail(error),
     });
     this.clock = new RaftClock({
-      scheduler: parts.scheduler,
+      scheduler: deps.scheduler,
       tickMs: options.timings.tickMs,
       isLeader: () => this.participant?.isLeader === true,
       ticksUntilDue: () => this.participant?.ticksUntilDue ?? 1,
@@ -116,12 +116,12 @@ export class ControlActor implements PeerHandler {
     });
     this.gate = new PeerGate(this.state.members, this.knownPeers);
     this.peers = new PeerBook(options.founders, this.state.members);
-    this.joinRequests = new JoinRequests({ transport: parts.transport, leading: () => this.placed().leading() });
+    this.joinRequests = new JoinRequests({ transport: deps.transport, leading: () => this.placed().leading() });
     this.traffic = new SnapshotTransfer({
-      transport: parts.transport,
+      transport: deps.transport,
       files,
       logger,
-      nowMs: () => parts.scheduler.nowMs(),
+      nowMs: () => deps.scheduler.nowMs(),
       onArrived: (message) => this.onPeerMessages([message]),
       onSent: (raftId, succeeded) => {
         if (!this.disposed) this.participant?.onSnapshotSent(raftId, succeeded);
@@ -140,13 +140,13 @@ export class ControlActor implements PeerHandler {
       speaker: () => this.identity.speaker(),
       founders: this.options.founders,
       replaces: this.options.replaces ?? false,
-      transport: this.parts.transport,
-      scheduler: this.parts.scheduler,
+      transport: this.deps.transport,
+      scheduler: this.deps.scheduler,
       prng: this.prng.fork(),
       onPlace: (place) => {
         this.founding = undefined;
         this.identity.takePlace(place);
-        this.parts.logger.info(
+        this.deps.logger.info(
           { raftId: place.raftId },
           place.type === 'found' ? 'founding a cluster' : 'joined the cluster',
         );
@@ -210,7 +210,7 @@ export class ControlActor implements PeerHandler {
   }
 
   /** Snapshots that this node sends, by raft id of the follower. */
-  snapshotsOnTheWay(): readonly SnapshotSending[] {
+  snapshotsInFlight(): readonly SnapshotSending[] {
     return this.traffic.sending;
   }
 
@@ -277,26 +277,26 @@ export class ControlActor implements PeerHandler {
     this.founding?.stop();
     this.participant?.stop();
     this.outbox.flush();
-    await this.parts.close();
+    await this.deps.close();
   }
 
   // ------------------------------------------------------------------ PeerHandler
 
-  speaker(): Speaker {
+  speaker(): NodeIdentity {
     return this.identity.speaker();
   }
 
-  admitSpeaker(speaker: Speaker): void {
+  admitPeer(speaker: NodeIdentity): void {
     this.gate.admit(this.identity.speaker(), speaker);
     this.getToKnow(speaker);
   }
 
   /** Throws NODE_ID_IN_USE for a copy of a node that is up. */
-  private getToKnow(speaker: Speaker): void {
+  private getToKnow(speaker: NodeIdentity): void {
     // Without a place of its own this node cannot tell whose it is.
     if (this.participant === undefined || this.disposed) return;
-    this.participant.onSpeaker(speaker);
-    if (this.peers.onSpeaker(speaker)) this.onMembersChanged();
+    this.participant.onPeerIdentity(speaker);
+    if (this.peers.onPeerIdentity(speaker)) this.onMembersChanged();
   }
 
   onPeerMessages(messages: readonly PeerMessage[]): void {
@@ -312,8 +312,8 @@ export class ControlActor implements PeerHandler {
     return this.traffic.receive(message);
   }
 
-  async onJoinRequest(speaker: Speaker, replaces: boolean): Promise<JoinAnswer> {
-    this.admitSpeaker(speaker);
+  async onJoinRequest(speaker: NodeIdentity, replaces: boolean): Promise<JoinAnswer> {
+    this.admitPeer(speaker);
     if (this.participant?.isLeader !== true) {
       const leader = this.state.members.byRaftId(this.participant?.leader ?? 0);
       return { type: 'ask-leader', controlAddress: leader?.controlAddress };
@@ -333,7 +333,7 @@ export class ControlActor implements PeerHandler {
   }
 
   onRefusedByPeer(nodeId: string, message: string): void {
-    this.parts.logger.warn({ peer: nodeId }, message);
+    this.deps.logger.warn({ peer: nodeId }, message);
     this.outbox.emit({ type: 'obstacle', message });
   }
 
@@ -342,7 +342,7 @@ export class ControlActor implements PeerHandler {
   private participate(): void {
     const { options, identity, state, snapshots, traffic, prng } = this;
     this.participant = new Participant({
-      ...this.parts,
+      ...this.deps,
       ...{ options, identity, state, snapshots, traffic, prng },
       emit: (event) => this.outbox.emit(event),
       emitLater: (event) => this.outbox.emitLater(event),
@@ -363,7 +363,7 @@ export class ControlActor implements PeerHandler {
   }
 
   private onMembersChanged(): void {
-    this.parts.transport.setPeers(this.peers.peersOf(this.identity.raftId));
+    this.deps.transport.setPeers(this.peers.peersOf(this.identity.raftId));
     this.emitView();
   }
 
@@ -371,7 +371,7 @@ export class ControlActor implements PeerHandler {
 
   private onTicks(count: number, isAwake: boolean): void {
     // Nobody could be served here: leadership goes to somebody who can.
-    const isStalled = this.mainWatchdog.hangs(this.parts.scheduler.nowMs()) || this.isLogOverdue;
+    const isStalled = this.mainWatchdog.hangs(this.deps.scheduler.nowMs()) || this.isLogOverdue;
     this.participant?.discovery.onTicks(count);
     if (isStalled) return this.pollDiscovery();
     for (let i = 0; i < count; i++) this.participant?.tick();
@@ -382,11 +382,11 @@ export class ControlActor implements PeerHandler {
 
   /** I38: a node that cannot write its log cannot apply the map either. It falls silent, so that the others go on without it. */
   private get isLogOverdue(): boolean {
-    return this.logWatch?.check(this.parts.scheduler.nowMs()) === true;
+    return this.logWatch?.check(this.deps.scheduler.nowMs()) === true;
   }
 
   private onMainHangs(hangs: boolean): void {
-    const { logger } = this.parts;
+    const { logger } = this.deps;
     const { hangMs } = this.options.timings;
     if (!hangs) logger.info({}, 'the main thread runs again');
     else logger.error({ hangMs }, 'the main thread hangs: this node falls silent');
@@ -395,7 +395,7 @@ export class ControlActor implements PeerHandler {
 
   private emitView(): void {
     const { participant } = this;
-    this.viewPublisher.tell(participant?.status(), participant?.hearsay, this.founding);
+    this.viewPublisher.tell(participant?.status(), participant?.peerReports, this.founding);
     this.pollDiscovery();
   }
 

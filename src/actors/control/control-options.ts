@@ -2,10 +2,10 @@
 import { LIMITS } from '../../base/limits.js';
 import type { Logger } from '../../base/log.js';
 import type { EccTimings } from '../../cluster/ecc-timings.js';
-import type { SavedLife } from '../../cluster/heartbeat.js';
+import type { SavedIncarnation } from '../../cluster/heartbeat.js';
 import type { LeaseGrant } from '../../cluster/lease-holder.js';
 import type { LossPolicy } from '../../cluster/losses.js';
-import type { Founder, Speaker } from '../../cluster/speaker.js';
+import type { Founder, NodeIdentity } from '../../cluster/speaker.js';
 import type { RaftLog } from '../../raft/log-store.js';
 import type { SnapshotFiles } from '../data/snapshot-files.js';
 import { HANDED_OVER_BYTES, handOver } from '../runtime/hand-over.js';
@@ -53,13 +53,13 @@ export interface EccOptions {
   /** What fails together with this node (cluster/zones.ts); empty if left out. */
   readonly zone?: string;
   /** What heartbeats say of them until the main thread reports: a life that names none may lead to a cold start. */
-  readonly resumes?: readonly SavedLife[];
+  readonly resumes?: readonly SavedIncarnation[];
 }
 
 /** Plain data. */
 export interface ControlOptions {
   /** This node's addresses and names; raft id and cluster id are filled in from the log. */
-  readonly speaker: Speaker;
+  readonly speaker: NodeIdentity;
   /** First members. */
   readonly founders: readonly Founder[];
   /** Whether it is to take the place of the node of its name though it comes from another address; false if left out. */
@@ -73,7 +73,7 @@ export interface ControlOptions {
   readonly ecc?: EccOptions;
 }
 
-export interface ControlParts {
+export interface ControlDeps {
   readonly log: RaftLog;
   /** Where the thread that writes the log publishes what it does (log-watch.ts). Left out if the control thread writes it. */
   readonly logActivity?: SharedArrayBuffer;
@@ -84,7 +84,7 @@ export interface ControlParts {
   /** 32 fresh hexadecimal digits; called at most once per election won before there is a cluster. */
   readonly newClusterId: () => string;
   /** Changes several times within `timings.hangMs` as long as the main thread runs. */
-  readonly mainPulse: () => number;
+  readonly mainLiveness: () => number;
   /** In ecc mode: shows the main thread until when this node may answer by itself. */
   readonly publishLease: (grant: LeaseGrant) => void;
   /** Releases log and transport; called last. */

@@ -10,7 +10,7 @@ import type { LossPreview } from '../../cluster/loss-plan.js';
 import type { Scheduler } from '../runtime/scheduler.js';
 import { AppliedWaiters } from './applied-waiters.js';
 
-export interface DataLossesParts {
+export interface DataLossesDeps {
   readonly monitor: NodeObserver;
   readonly scheduler: Scheduler;
   readonly map: () => ClusterMap;
@@ -19,17 +19,17 @@ export interface DataLossesParts {
 }
 
 export class DataLosses {
-  private readonly parts: DataLossesParts;
+  private readonly deps: DataLossesDeps;
   private readonly waiters: AppliedWaiters;
 
-  constructor(parts: DataLossesParts) {
-    this.parts = parts;
-    this.waiters = new AppliedWaiters(parts.scheduler);
+  constructor(deps: DataLossesDeps) {
+    this.deps = deps;
+    this.waiters = new AppliedWaiters(deps.scheduler);
   }
 
   /** What declaring the loss of the groups that are lost would do now; empty: none is. */
   preview(): readonly LossPreview[] {
-    return this.parts.monitor.previewLosses(this.parts.scheduler.nowMs());
+    return this.deps.monitor.previewLosses(this.deps.scheduler.nowMs());
   }
 
   /**
@@ -51,17 +51,17 @@ export class DataLosses {
       }
     }
     const isOver = ({ group, epoch }: GroupEpoch): boolean => (this.group(group)?.epoch ?? 0) > epoch;
-    this.parts.monitor.acceptLosses(losses);
-    this.parts.onAsked();
+    this.deps.monitor.acceptLosses(losses);
+    this.deps.onAsked();
     await this.waiters.until(() => losses.every(isOver));
   }
 
   /** Nobody needs to be told any more of the losses that the map tells of. Resolves when that is in force. */
   async acknowledge(): Promise<void> {
-    const told = this.parts.map().groups.filter(({ loss }) => loss !== 'none');
+    const told = this.deps.map().groups.filter(({ loss }) => loss !== 'none');
     const acknowledged = told.map(({ id: group, lossGeneration }) => ({ group, lossGeneration }));
-    this.parts.monitor.acknowledgeLosses(acknowledged);
-    this.parts.onAsked();
+    this.deps.monitor.acknowledgeLosses(acknowledged);
+    this.deps.onAsked();
     await this.waiters.until(() =>
       acknowledged.every(({ group, lossGeneration }) => {
         const now = this.group(group);
@@ -79,6 +79,6 @@ export class DataLosses {
   }
 
   private group(id: number): Group | undefined {
-    return this.parts.map().groups[id];
+    return this.deps.map().groups[id];
   }
 }

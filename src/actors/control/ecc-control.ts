@@ -5,27 +5,27 @@
 import { assert, assertNever } from '../../base/assert.js';
 import { isIncarnation } from '../../base/ids.js';
 import type { DataReport, Heartbeat, HeartbeatReply } from '../../cluster/heartbeat.js';
-import type { Speaker } from '../../cluster/speaker.js';
+import type { NodeIdentity } from '../../cluster/speaker.js';
 import type { ReadState, SoftState } from '../../raft/ready.js';
 import type { Entry, SnapshotMetadata } from '../../raft/types.js';
 import { HeartbeatMonitor } from '../heartbeat-monitor.js';
 import type { RaftStateMachine } from '../raft-state-machine.js';
 import type { ClusterState } from './cluster-state.js';
 import type { HeartbeatMessage } from './control-message.js';
-import type { ControlParts, EccOptions } from './control-options.js';
+import type { ControlDeps, EccOptions } from './control-options.js';
 import type { DataLosses } from './data-losses.js';
 import type { ControlEvent } from './events.js';
 import { HeartbeatSender } from './heartbeat-sender.js';
 import type { NodeDrains } from './node-drains.js';
 import type { ControlSender } from './ports.js';
 
-export interface EccControlParts extends Pick<
-  ControlParts,
-  'log' | 'transport' | 'scheduler' | 'logger' | 'mainPulse' | 'publishLease'
+export interface EccControlDeps extends Pick<
+  ControlDeps,
+  'log' | 'transport' | 'scheduler' | 'logger' | 'mainLiveness' | 'publishLease'
 > {
   readonly ecc: EccOptions;
   /** This node, with its raft id. */
-  readonly speaker: Speaker;
+  readonly speaker: NodeIdentity;
   readonly raft: RaftStateMachine;
   /** Between two heartbeats of Raft's leader. */
   readonly raftHeartbeatMs: number;
@@ -35,7 +35,7 @@ export interface EccControlParts extends Pick<
 }
 
 export class EccControl {
-  private readonly parts: EccControlParts;
+  private readonly deps: EccControlDeps;
   private readonly self: ControlSender;
   private readonly sender: HeartbeatSender;
   /** While this node leads. */
@@ -46,10 +46,10 @@ export class EccControl {
   /** Of the last entry that has been applied here. */
   private applied = { index: 0, term: 0 };
 
-  constructor(parts: EccControlParts) {
-    this.parts = parts;
-    const { ecc, scheduler, logger, mainPulse, log } = parts;
-    const { nodeId, incarnation, raftId } = parts.speaker;
+  constructor(deps: EccControlDeps) {
+    this.deps = deps;
+    const { ecc, scheduler, logger, mainLiveness, log } = deps;
+    const { nodeId, incarnation, raftId } = deps.speaker;
     assert(isIncarnation(incarnation), 'an incarnation is drawn from its range');
     this.self = { nodeId, incarnation, raftId };
     this.sender = new HeartbeatSender({
@@ -59,16 +59,16 @@ export class EccControl {
       timings: ecc.timings,
       scheduler,
       logger,
-      mainPulse,
-      isLogOverdue: parts.isLogOverdue,
+      mainLiveness,
+      isLogOverdue: deps.isLogOverdue,
       latestMs: this.latestMs,
       leader: () => this.softState.leader,
       send: (leader, heartbeat) => this.sendHeartbeat(leader, heartbeat),
-      publishLease: (grant) => parts.publishLease(grant),
-      onLetGo: (groups) => parts.emit({ type: 'let-go', groups }),
-      onHandOver: (groups) => parts.emit({ type: 'hand-over', groups }),
-      onLeaveRefused: () => parts.emit({ type: 'leave-refused' }),
-      onTroubles: (troubles) => parts.emit({ type: 'troubles', troubles }),
+      publishLease: (grant) => deps.publishLease(grant),
+      onLetGo: (groups) => deps.emit({ type: 'let-go', groups }),
+      onHandOver: (groups) => deps.emit({ type: 'hand-over', groups }),
+      onLeaveRefused: () => deps.emit({ type: 'leave-refused' }),
+      onUnavailableGroups: (troubles) => deps.emit({ type: 'troubles', troubles }),
     });
     this.renewals = this.newRenewals();
     this.sender.start();
@@ -156,13 +156,13 @@ export class EccControl {
 
   private onApplied(index: number, term: number): void {
     this.applied = { index, term };
-    this.parts.emit({ type: 'map', index, map: this.parts.state.map.current });
+    this.deps.emit({ type: 'map', index, map: this.deps.state.map.current });
     this.monitor?.onApplied(index);
   }
 
   private onHeartbeat(from: ControlSender, heartbeat: Heartbeat): void {
     const isOwn = heartbeat.nodeId === from.nodeId && heartbeat.incarnation === from.incarnation;
-    const member = this.parts.state.members.byRaftId(from.raftId);
+    const member = this.deps.state.members.byRaftId(from.raftId);
     if (!isOwn || member?.nodeId !== from.nodeId) return;
     const reply = this.monitor?.onHeartbeat(heartbeat);
     if (reply === undefined) return;
@@ -172,11 +172,11 @@ export class EccControl {
 
   private sendHeartbeat(leader: number, heartbeat: Heartbeat): void {
     if (leader === this.self.raftId) this.onHeartbeat(this.self, heartbeat);
-    else this.parts.transport.sendControl(leader, { type: 'heartbeat', heartbeat });
+    else this.deps.transport.sendControl(leader, { type: 'heartbeat', heartbeat });
   }
 
   private startLeading(): void {
-    const { ecc, raft, state, scheduler, logger } = this.parts;
+    const { ecc, raft, state, scheduler, logger } = this.deps;
     const { term } = raft.status().hardState;
     this.monitor = new HeartbeatMonitor({
       ecc,
@@ -202,13 +202,13 @@ export class EccControl {
 
   /** After which what goes along with Raft's heartbeats goes by itself. */
   private get latestMs(): number {
-    const { ecc, raftHeartbeatMs } = this.parts;
+    const { ecc, raftHeartbeatMs } = this.deps;
     const { heartbeatMs } = ecc.timings;
     return raftHeartbeatMs <= heartbeatMs ? Infinity : 1.125 * heartbeatMs;
   }
 
   private newRenewals(): LeaseRenewals {
-    const { ecc, raftHeartbeatMs, scheduler, transport } = this.parts;
+    const { ecc, raftHeartbeatMs, scheduler, transport } = this.deps;
     return new LeaseRenewals({
       heartbeatMs: ecc.timings.heartbeatMs,
       raftHeartbeatMs,
@@ -223,7 +223,7 @@ export class EccControl {
   }
 }
 
-interface LeaseRenewalsParts {
+interface LeaseRenewalsDeps {
   /** Between two heartbeats of a node. */
   readonly heartbeatMs: number;
   /** Between two messages of Raft to everybody; with more than `heartbeatMs` nothing waits. */
@@ -242,33 +242,33 @@ const REGULAR = 2;
  * A lease counts from the sending of its heartbeat, so an answer that waits makes it no longer, only later known.
  */
 export class LeaseRenewals {
-  private readonly parts: LeaseRenewalsParts;
+  private readonly deps: LeaseRenewalsDeps;
   /** By raft id: what the node has been answered, without the number of its heartbeat. */
-  private readonly told = new Map<number, { readonly text: string; readonly atMs: number }>();
+  private readonly reported = new Map<number, { readonly text: string; readonly atMs: number }>();
   private readonly waiting = new Map<number, HeartbeatReply>();
 
-  constructor(parts: LeaseRenewalsParts) {
-    this.parts = parts;
+  constructor(deps: LeaseRenewalsDeps) {
+    this.deps = deps;
   }
 
   answer(raftId: number, reply: HeartbeatReply): void {
-    const { heartbeatMs, raftHeartbeatMs } = this.parts;
-    const nowMs = this.parts.nowMs();
-    const before = this.told.get(raftId);
+    const { heartbeatMs, raftHeartbeatMs } = this.deps;
+    const nowMs = this.deps.nowMs();
+    const before = this.reported.get(raftId);
     const text = JSON.stringify({ ...reply, sequence: 0 });
-    this.told.set(raftId, { text, atMs: nowMs });
+    this.reported.set(raftId, { text, atMs: nowMs });
     const isRegular = before !== undefined && nowMs - before.atMs <= REGULAR * heartbeatMs;
     const mayWait = reply.leaseMs > 0 && isRegular && before.text === text && raftHeartbeatMs <= heartbeatMs;
     if (mayWait) this.waiting.set(raftId, reply);
     else {
       this.waiting.delete(raftId);
-      this.parts.send(raftId, reply);
+      this.deps.send(raftId, reply);
     }
   }
 
   /** Raft has something to tell the others. */
   onRaftSends(): void {
-    for (const [raftId, reply] of this.waiting) this.parts.send(raftId, reply);
+    for (const [raftId, reply] of this.waiting) this.deps.send(raftId, reply);
     this.waiting.clear();
   }
 }

@@ -2,7 +2,7 @@
 import type { LabelsOf } from '../../base/metrics.js';
 import type { ClusterMap } from '../../cluster/cluster-map.js';
 import type { ClusterView } from '../../cluster/view.js';
-import type { GroupEpoch, GroupTrouble } from '../../cluster/heartbeat.js';
+import type { GroupEpoch, UnavailableGroup } from '../../cluster/heartbeat.js';
 import type { Dictionaries } from '../../cluster/dictionaries.js';
 import type { DiscoveryView } from '../../cluster/discovery/discovery-view.js';
 import type { Users } from '../../cluster/users.js';
@@ -45,7 +45,7 @@ export type ControlEvent =
   /** In ecc mode: this node is leaving, and the leader will not take it out of all its groups. */
   | { readonly type: 'leave-refused' }
   /** In ecc mode: of which groups too few members are up, as the leader has it now. */
-  | { readonly type: 'troubles'; readonly troubles: readonly GroupTrouble[] }
+  | { readonly type: 'troubles'; readonly troubles: readonly UnavailableGroup[] }
   /** What this node knows about the Sentinel directory has changed. */
   | { readonly type: 'discovery'; readonly view: DiscoveryView }
   /** The log has grown: a snapshot should be cut, and told to the control side by `snapshotWritten`. */

@@ -7,17 +7,17 @@ import { DcacheError, UnsafeAddress } from '../../base/errors.js';
 import { isClusterId } from '../../base/ids.js';
 import type { Prng } from '../../base/prng.js';
 import { decideAdmission, type Admission, type PeerAnswer } from '../../cluster/admission.js';
-import type { Founder, Speaker } from '../../cluster/speaker.js';
+import type { Founder, NodeIdentity } from '../../cluster/speaker.js';
 import type { Scheduler } from '../runtime/scheduler.js';
-import type { Place } from './cluster-identity.js';
+import type { Enrollment } from './cluster-identity.js';
 import type { PeerTransport } from './ports.js';
 
 const ROUND_MS = 250;
 const HELLO_TIMEOUT_MS = 1_000;
 const JOIN_TIMEOUT_MS = 15_000;
 
-export interface FoundingParts {
-  readonly speaker: () => Speaker;
+export interface FoundingDeps {
+  readonly speaker: () => NodeIdentity;
   readonly founders: readonly Founder[];
   /** Whether it is to take the place of the node of its name though that one was at another address. */
   readonly replaces: boolean;
@@ -25,7 +25,7 @@ export interface FoundingParts {
   readonly scheduler: Scheduler;
   /** Spreads the rounds of several nodes. */
   readonly prng: Prng;
-  onPlace(place: Place): void;
+  onPlace(place: Enrollment): void;
   /** Called after each round that did not end the search; undefined when nothing but waiting is to be done. */
   onProgress(obstacle: string | undefined): void;
   /** A defect; the search has ended. */
@@ -33,7 +33,7 @@ export interface FoundingParts {
 }
 
 export class Founding {
-  private readonly parts: FoundingParts;
+  private readonly deps: FoundingDeps;
   /** Names of the first members that answered in the last round, this node included. */
   present: readonly string[];
   joining = false;
@@ -41,13 +41,13 @@ export class Founding {
   private unsafe: readonly (string | undefined)[] = [];
   private stopped = false;
 
-  constructor(parts: FoundingParts) {
-    this.parts = parts;
-    this.present = [parts.speaker().nodeId];
+  constructor(deps: FoundingDeps) {
+    this.deps = deps;
+    this.present = [deps.speaker().nodeId];
   }
 
   start(): void {
-    this.round().catch((error: unknown) => this.parts.onFailure(error));
+    this.round().catch((error: unknown) => this.deps.onFailure(error));
   }
 
   stop(): void {
@@ -56,7 +56,7 @@ export class Founding {
 
   /** What others answer, or that they do not, is an obstacle, told, and tried again. Rejects only for a defect. */
   private async round(): Promise<void> {
-    let outcome: Place | string | undefined;
+    let outcome: Enrollment | string | undefined;
     try {
       outcome = await this.decideAndAsk(await this.askAll());
     } catch (error) {
@@ -66,27 +66,27 @@ export class Founding {
     if (this.stopped) return;
     if (typeof outcome === 'object') {
       this.stopped = true;
-      this.parts.onPlace(outcome);
+      this.deps.onPlace(outcome);
       return;
     }
     // One that starts or stops may end a connection as well, but not twice.
     const isUnsafe = this.unsafe.every((message) => message !== undefined);
-    this.parts.onProgress(outcome ?? (isUnsafe ? this.unsafe[0] : undefined));
-    this.parts.scheduler.after(this.parts.prng.between(ROUND_MS, 2 * ROUND_MS), () => {
+    this.deps.onProgress(outcome ?? (isUnsafe ? this.unsafe[0] : undefined));
+    this.deps.scheduler.after(this.deps.prng.between(ROUND_MS, 2 * ROUND_MS), () => {
       if (!this.stopped) this.start();
     });
   }
 
   private async askAll(): Promise<readonly PeerAnswer[]> {
-    const self = this.parts.speaker();
-    const others = this.parts.founders.filter(({ nodeId }) => nodeId !== self.nodeId);
+    const self = this.deps.speaker();
+    const others = this.deps.founders.filter(({ nodeId }) => nodeId !== self.nodeId);
     const unsafe: string[] = [];
     const answers = await Promise.all(
       others.map(async ({ controlAddress }, place): Promise<PeerAnswer | DcacheError | undefined> => {
         try {
           return {
             address: controlAddress,
-            speaker: await this.parts.transport.hello(controlAddress, HELLO_TIMEOUT_MS),
+            speaker: await this.deps.transport.hello(controlAddress, HELLO_TIMEOUT_MS),
           };
         } catch (error) {
           if (!(error instanceof DcacheError)) throw error;
@@ -102,18 +102,18 @@ export class Founding {
   }
 
   /** The place, if there is one, or the obstacle, if there is one. */
-  private async decideAndAsk(answers: readonly PeerAnswer[]): Promise<Place | string | undefined> {
+  private async decideAndAsk(answers: readonly PeerAnswer[]): Promise<Enrollment | string | undefined> {
     if (this.stopped) return undefined;
-    const self = this.parts.speaker();
+    const self = this.deps.speaker();
     this.present = [self.nodeId, ...answers.map(({ speaker }) => speaker.nodeId)];
-    const admission: Admission = decideAdmission(self, this.parts.founders, answers);
+    const admission: Admission = decideAdmission(self, this.deps.founders, answers);
     this.joining = admission.type === 'join';
     switch (admission.type) {
       case 'found':
         return {
           type: 'found',
           raftId: admission.raftId,
-          founders: this.parts.founders.map((_, place) => place + 1),
+          founders: this.deps.founders.map((_, place) => place + 1),
         };
       case 'join':
         return this.join(admission.via);
@@ -127,13 +127,13 @@ export class Founding {
   }
 
   /** Follows the nodes' word about who leads, at most once around. */
-  private async join(via: readonly string[]): Promise<Place | string> {
+  private async join(via: readonly string[]): Promise<Enrollment | string> {
     const toAsk = [...via];
     const asked = new Set<string>();
     for (let address = toAsk.shift(); address !== undefined && !this.stopped; address = toAsk.shift()) {
       if (asked.has(address)) continue;
       asked.add(address);
-      const answer = await this.parts.transport.join(address, this.parts.replaces, JOIN_TIMEOUT_MS);
+      const answer = await this.deps.transport.join(address, this.deps.replaces, JOIN_TIMEOUT_MS);
       if (answer.type === 'ask-leader') {
         if (answer.controlAddress !== undefined) toAsk.unshift(answer.controlAddress);
         continue;

@@ -12,7 +12,7 @@ import {
   sameRequests,
   type DataReport,
   type GroupEpoch,
-  type GroupTrouble,
+  type UnavailableGroup,
   type Heartbeat,
   type HeartbeatReply,
 } from '../../cluster/heartbeat.js';
@@ -22,7 +22,7 @@ import type { Scheduler } from '../runtime/scheduler.js';
 import { CompanionTimer } from './companion-timer.js';
 import { MainWatchdog } from './main-watchdog.js';
 
-export interface HeartbeatSenderParts {
+export interface HeartbeatSenderDeps {
   readonly self: GroupMember;
   readonly zone: string;
   /** Until the first report. */
@@ -32,8 +32,8 @@ export interface HeartbeatSenderParts {
   readonly latestMs: number;
   readonly scheduler: Scheduler;
   readonly logger: Logger;
-  /** See ControlParts. */
-  readonly mainPulse: () => number;
+  /** See ControlDeps. */
+  readonly mainLiveness: () => number;
   /** No heartbeats are sent while a write to the Raft log is overdue (I38). */
   readonly isLogOverdue: () => boolean;
   /** Raft id, 0 while none is known. */
@@ -45,29 +45,29 @@ export interface HeartbeatSenderParts {
   onHandOver(groups: readonly GroupEpoch[]): void;
   onLeaveRefused(): void;
   /** The leader's word on groups of which too few members are up has changed. */
-  onTroubles(troubles: readonly GroupTrouble[]): void;
+  onUnavailableGroups(troubles: readonly UnavailableGroup[]): void;
 }
 
 export class HeartbeatSender {
-  private readonly parts: HeartbeatSenderParts;
+  private readonly deps: HeartbeatSenderDeps;
   private readonly leases: LeaseHolder;
   private readonly mainWatchdog: MainWatchdog;
   private report: DataReport;
   private isStopped = false;
   /** A life may be put in the place of another only when the journal names it. The main thread reports nothing before (I31). */
   private waitsForJournal: boolean;
-  private toldTroubles = '[]';
+  private reportedUnavailableGroups = '[]';
   private answeredIn = 0;
   private readonly timer: CompanionTimer;
 
-  constructor(parts: HeartbeatSenderParts) {
-    this.parts = parts;
-    this.report = { ...EMPTY_REPORT, resumes: parts.resumes ?? [] };
+  constructor(deps: HeartbeatSenderDeps) {
+    this.deps = deps;
+    this.report = { ...EMPTY_REPORT, resumes: deps.resumes ?? [] };
     this.waitsForJournal = this.report.resumes.some(({ isJournaled }) => isJournaled);
-    this.leases = new LeaseHolder(parts.self.incarnation);
-    const { mainPulse, timings, latestMs, logger, scheduler } = parts;
+    this.leases = new LeaseHolder(deps.self.incarnation);
+    const { mainLiveness, timings, latestMs, logger, scheduler } = deps;
     this.timer = new CompanionTimer(scheduler, { periodMs: timings.heartbeatMs, latestMs }, () => this.beat());
-    this.mainWatchdog = new MainWatchdog(mainPulse, timings.leaseMs, (hangs) => {
+    this.mainWatchdog = new MainWatchdog(mainLiveness, timings.leaseMs, (hangs) => {
       if (hangs)
         logger.error({ leaseMs: timings.leaseMs }, 'the main thread hangs: no heartbeats, so the lease runs out');
       else logger.info({}, 'the main thread runs again: heartbeats go on');
@@ -105,28 +105,28 @@ export class HeartbeatSender {
 
   onReply(reply: HeartbeatReply): void {
     const grant = this.leases.onReply(reply);
-    if (grant !== undefined) this.parts.publishLease(grant);
-    if (reply.letGo.length > 0) this.parts.onLetGo(reply.letGo);
-    if (reply.handOver.length > 0) this.parts.onHandOver(reply.handOver);
-    if (reply.leaveRefused) this.parts.onLeaveRefused();
-    if (reply.incarnation === this.parts.self.incarnation && reply.term > this.answeredIn) {
+    if (grant !== undefined) this.deps.publishLease(grant);
+    if (reply.letGo.length > 0) this.deps.onLetGo(reply.letGo);
+    if (reply.handOver.length > 0) this.deps.onHandOver(reply.handOver);
+    if (reply.leaveRefused) this.deps.onLeaveRefused();
+    if (reply.incarnation === this.deps.self.incarnation && reply.term > this.answeredIn) {
       this.answeredIn = reply.term;
       // The leader waits for the proof that this is the life of the node that lasts.
       if (reply.leaseMs === 0) this.beat();
     }
     const troubles = JSON.stringify(reply.troubles);
-    if (troubles === this.toldTroubles) return;
-    this.toldTroubles = troubles;
-    this.parts.onTroubles(reply.troubles);
+    if (troubles === this.reportedUnavailableGroups) return;
+    this.reportedUnavailableGroups = troubles;
+    this.deps.onUnavailableGroups(reply.troubles);
   }
 
   private beat(): void {
-    const { scheduler, self, zone } = this.parts;
-    const leader = this.parts.leader();
+    const { scheduler, self, zone } = this.deps;
+    const leader = this.deps.leader();
     const nowMs = scheduler.nowMs();
     if (this.isStopped || this.waitsForJournal) return;
-    if (this.mainWatchdog.hangs(nowMs) || this.parts.isLogOverdue() || leader === 0) return;
+    if (this.mainWatchdog.hangs(nowMs) || this.deps.isLogOverdue() || leader === 0) return;
     const sequence = this.leases.begin(nowMs);
-    this.parts.send(leader, { ...this.report, ...self, zone, sequence, answeredIn: this.answeredIn });
+    this.deps.send(leader, { ...this.report, ...self, zone, sequence, answeredIn: this.answeredIn });
   }
 }

@@ -14,7 +14,7 @@
 import { DcacheError } from '../../base/errors.js';
 import type { NodeId } from '../../base/ids.js';
 import { LIMITS } from '../../base/limits.js';
-import type { Speaker } from '../../cluster/speaker.js';
+import type { NodeIdentity } from '../../cluster/speaker.js';
 import type { JoinAnswer, PeerTransport } from './ports.js';
 import type { Membership } from './membership.js';
 
@@ -26,24 +26,24 @@ export interface Leading {
   readonly membership: Pick<Membership, 'admit'>;
 }
 
-export interface JoinRequestsParts {
+export interface JoinRequestsDeps {
   readonly transport: Pick<PeerTransport, 'hello'>;
   /** Throws NO_LEADER unless this node leads and has applied an entry of its term. */
   readonly leading: () => Leading;
 }
 
 interface InHand {
-  readonly incarnation: Speaker['incarnation'];
+  readonly incarnation: NodeIdentity['incarnation'];
   readonly replaces: boolean;
   readonly answer: Promise<JoinAnswer>;
 }
 
 export class JoinRequests {
-  private readonly parts: JoinRequestsParts;
+  private readonly deps: JoinRequestsDeps;
   private readonly inHand = new Map<NodeId, InHand>();
 
-  constructor(parts: JoinRequestsParts) {
-    this.parts = parts;
+  constructor(deps: JoinRequestsDeps) {
+    this.deps = deps;
   }
 
   /**
@@ -53,7 +53,7 @@ export class JoinRequests {
    *
    * @param replaces as PeerHandler.onJoinRequest has it
    */
-  async ask(asking: Speaker, replaces: boolean): Promise<JoinAnswer> {
+  async ask(asking: NodeIdentity, replaces: boolean): Promise<JoinAnswer> {
     const { nodeId, incarnation } = asking;
     const before = this.inHand.get(nodeId);
     if (before?.incarnation === incarnation && before.replaces === replaces) return before.answer;
@@ -70,15 +70,15 @@ export class JoinRequests {
     }
   }
 
-  private async deal(asking: Speaker, replaces: boolean): Promise<JoinAnswer> {
-    const { term } = this.parts.leading();
+  private async deal(asking: NodeIdentity, replaces: boolean): Promise<JoinAnswer> {
+    const { term } = this.deps.leading();
     await this.confirm(asking);
-    const leading = this.parts.leading();
+    const leading = this.deps.leading();
     if (leading.term === term) return leading.membership.admit(asking, replaces);
     throw new DcacheError('NO_LEADER', 'leadership has moved on; try again');
   }
 
-  private async confirm(asking: Speaker): Promise<void> {
+  private async confirm(asking: NodeIdentity): Promise<void> {
     const { nodeId, controlAddress } = asking;
     const there = await this.whoIsThere(asking);
     if (there.nodeId !== nodeId) {
@@ -94,9 +94,9 @@ export class JoinRequests {
     );
   }
 
-  private async whoIsThere({ nodeId, controlAddress }: Speaker): Promise<Speaker> {
+  private async whoIsThere({ nodeId, controlAddress }: NodeIdentity): Promise<NodeIdentity> {
     try {
-      return await this.parts.transport.hello(controlAddress, HELLO_TIMEOUT_MS);
+      return await this.deps.transport.hello(controlAddress, HELLO_TIMEOUT_MS);
     } catch (error) {
       if (!(error instanceof DcacheError)) throw error;
       throw new DcacheError(

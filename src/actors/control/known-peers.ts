@@ -8,32 +8,32 @@
  *   this node by it, and answers with its own.
  */
 import { DcacheError } from '../../base/errors.js';
-import type { Founder, Speaker } from '../../cluster/speaker.js';
+import type { Founder, NodeIdentity } from '../../cluster/speaker.js';
 import type { PeerTransport } from './ports.js';
 
 const HELLO_TIMEOUT_MS = 1_000;
 
-export interface KnownPeersParts {
-  readonly self: Speaker;
+export interface KnownPeersDeps {
+  readonly self: NodeIdentity;
   readonly founders: readonly Founder[];
   readonly transport: Pick<PeerTransport, 'hello'>;
-  onFound(speaker: Speaker): void;
+  onFound(speaker: NodeIdentity): void;
   /** A defect. */
   onFailure(error: unknown): void;
 }
 
 export class KnownPeers {
-  private readonly parts: KnownPeersParts;
+  private readonly deps: KnownPeersDeps;
   /** Incarnations by node id. */
   private readonly found = new Map<string, number>();
   private isSearching = false;
 
-  constructor(parts: KnownPeersParts) {
-    this.parts = parts;
+  constructor(deps: KnownPeersDeps) {
+    this.deps = deps;
   }
 
   /** If not, the others are looked for, and the speaker, who will come again, may be known then. */
-  includes({ nodeId, incarnation }: Speaker): boolean {
+  includes({ nodeId, incarnation }: NodeIdentity): boolean {
     if (this.found.get(nodeId) === incarnation) return true;
     this.search();
     return false;
@@ -43,18 +43,18 @@ export class KnownPeers {
   search(): void {
     if (this.isSearching) return;
     this.isSearching = true;
-    const { founders, self } = this.parts;
+    const { founders, self } = this.deps;
     const others = founders.filter(({ nodeId }) => nodeId !== self.nodeId);
     Promise.all(others.map(({ controlAddress }) => this.ask(controlAddress)))
       .finally(() => (this.isSearching = false))
-      .catch((error: unknown) => this.parts.onFailure(error));
+      .catch((error: unknown) => this.deps.onFailure(error));
   }
 
   private async ask(controlAddress: string): Promise<void> {
     try {
-      const speaker = await this.parts.transport.hello(controlAddress, HELLO_TIMEOUT_MS);
+      const speaker = await this.deps.transport.hello(controlAddress, HELLO_TIMEOUT_MS);
       this.found.set(speaker.nodeId, speaker.incarnation);
-      this.parts.onFound(speaker);
+      this.deps.onFound(speaker);
     } catch (error) {
       // Not there, or not to be listened to: it stays unknown.
       if (!(error instanceof DcacheError)) throw error;

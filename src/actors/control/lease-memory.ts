@@ -67,7 +67,7 @@ function groupsIn(numbers: LeaseNumbers): readonly number[] {
   });
 }
 
-export interface LeaseReaderParts {
+export interface LeaseReaderDeps {
   /** The newest. */
   readonly readGrant: () => PublishedGrant;
   /** The clock that `leaseEndMs` is on. */
@@ -82,15 +82,15 @@ export interface LeaseReaderParts {
  * It may leave groups out (I4 f): for these an earlier one goes on to its own end.
  */
 export class LeaseReader {
-  private readonly parts: LeaseReaderParts;
+  private readonly deps: LeaseReaderDeps;
   private mapIndex = 0;
   /** The latest end among the grants that have become usable. Never goes back: a grant is not taken back. */
   private endMs = 0;
   /** By group, of those that the grant with that end leaves out. */
   private earlierEndsMs: ReadonlyMap<number, number> = new Map();
 
-  constructor(parts: LeaseReaderParts) {
-    this.parts = parts;
+  constructor(deps: LeaseReaderDeps) {
+    this.deps = deps;
   }
 
   /**
@@ -98,18 +98,18 @@ export class LeaseReader {
    */
   isHeldFor(group: number): boolean {
     this.look();
-    return this.endOf(group) > this.parts.nowMs();
+    return this.endOf(group) > this.deps.nowMs();
   }
 
   leftMsFor(group: number): number {
     this.look();
-    return Math.max(0, this.endOf(group) - this.parts.nowMs());
+    return Math.max(0, this.endOf(group) - this.deps.nowMs());
   }
 
   /** For most groups. 0: no lease. */
   get leftMs(): number {
     this.look();
-    return Math.max(0, this.endMs - this.parts.nowMs());
+    return Math.max(0, this.endMs - this.deps.nowMs());
   }
 
   /** The map has been applied up to `index`. */
@@ -123,7 +123,7 @@ export class LeaseReader {
    * that count, and find, when a change of the map makes it a primary, only one that names the change after.
    */
   look(): void {
-    const { leaseEndMs, leaseMapIndex, exceptGroups } = this.parts.readGrant();
+    const { leaseEndMs, leaseMapIndex, exceptGroups } = this.deps.readGrant();
     if (leaseMapIndex > this.mapIndex || leaseEndMs <= this.endMs) return;
     this.earlierEndsMs = new Map(exceptGroups.map((group) => [group, this.endOf(group)]));
     this.endMs = leaseEndMs;

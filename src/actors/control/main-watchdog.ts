@@ -7,7 +7,7 @@ export class MainWatchdog {
   private readonly pulse: () => number;
   private readonly limitMs: number;
   private readonly onChange: (hangs: boolean) => void;
-  private lastPulse = -1;
+  private lastLiveness = -1;
   private lastChangeMs = 0;
   private hung = false;
 
@@ -29,8 +29,8 @@ export class MainWatchdog {
   /** To be asked regularly. @param nowMs monotonic. */
   hangs(nowMs: number): boolean {
     const pulse = this.pulse();
-    if (pulse !== this.lastPulse) {
-      this.lastPulse = pulse;
+    if (pulse !== this.lastLiveness) {
+      this.lastLiveness = pulse;
       this.lastChangeMs = nowMs;
     }
     const hangs = nowMs - this.lastChangeMs > this.limitMs;

@@ -17,7 +17,7 @@ import {
   type MembershipObservation,
 } from '../../cluster/membership-plan.js';
 import { planClusterVersion, type VersionPlan } from '../../cluster/cluster-version.js';
-import type { Speaker } from '../../cluster/speaker.js';
+import type { NodeIdentity } from '../../cluster/speaker.js';
 import type { NodeAddress } from '../../cluster/view.js';
 import type { ConfState } from '../../raft/types.js';
 import type { Scheduler } from '../runtime/scheduler.js';
@@ -29,7 +29,7 @@ import type { RaftStateMachine } from '../raft-state-machine.js';
 /** Ticks between looks for a change of the voters or an address to write down. */
 const TICKS_BETWEEN_LOOKS = 5;
 
-export interface MembershipParts {
+export interface MembershipDeps {
   readonly raft: RaftStateMachine;
   readonly members: MemberTable;
   readonly scheduler: Scheduler;
@@ -47,10 +47,10 @@ export interface MembershipParts {
 }
 
 export class Membership {
-  private readonly parts: MembershipParts;
+  private readonly deps: MembershipDeps;
   private readonly waiters: AppliedWaiters;
   /** What peers (and this node) last said about themselves, by raft id. */
-  private readonly told = new Map<number, Speaker>();
+  private readonly peerIdentities = new Map<number, NodeIdentity>();
   private ticks = 0;
   /** By raft id, in how many ticks in a row this leader has not heard of it. A pause of this node is no tick. */
   private readonly silentTicks = new Map<number, number>();
@@ -59,9 +59,9 @@ export class Membership {
   /** Nodes that are being given a place. */
   private admissions = 0;
 
-  constructor(parts: MembershipParts) {
-    this.parts = parts;
-    this.waiters = new AppliedWaiters(parts.scheduler);
+  constructor(deps: MembershipDeps) {
+    this.deps = deps;
+    this.waiters = new AppliedWaiters(deps.scheduler);
   }
 
   /**
@@ -69,11 +69,11 @@ export class Membership {
    * processes with one log would have two votes. It is up while this node is connected with it where it was; the log, or somebody else, may
    * have told already where it has moved to.
    */
-  onSpeaker(speaker: Speaker): void {
+  onPeerIdentity(speaker: NodeIdentity): void {
     if (speaker.raftId === 0) return;
-    const before = this.told.get(speaker.raftId);
+    const before = this.peerIdentities.get(speaker.raftId);
     const isElsewhere = before !== undefined && before.controlAddress !== speaker.controlAddress;
-    const isUp = (): boolean => this.parts.connected().get(speaker.raftId) === before?.controlAddress;
+    const isUp = (): boolean => this.deps.connected().get(speaker.raftId) === before?.controlAddress;
     if (isElsewhere && before.incarnation !== speaker.incarnation && isUp()) {
       throw new DcacheError(
         'NODE_ID_IN_USE',
@@ -81,23 +81,23 @@ export class Membership {
       );
     }
     // Nothing of what a speaker says is proven; a crowd of strangers must not fill the memory.
-    const isKnown = this.told.has(speaker.raftId) || this.parts.members.byRaftId(speaker.raftId) !== undefined;
-    if (isKnown || this.told.size < LIMITS.maxNodes) this.told.set(speaker.raftId, speaker);
+    const isKnown = this.peerIdentities.has(speaker.raftId) || this.deps.members.byRaftId(speaker.raftId) !== undefined;
+    if (isKnown || this.peerIdentities.size < LIMITS.maxNodes) this.peerIdentities.set(speaker.raftId, speaker);
   }
 
   onTick(): void {
     this.countSilence();
     if (++this.ticks % TICKS_BETWEEN_LOOKS !== 0) return;
-    const members = this.parts.members.snapshot();
+    const members = this.deps.members.snapshot();
     const observed = this.observe();
-    const change = planPromotion(members, observed) ?? planDemotion(members, observed, this.parts.replaceAfterMs);
+    const change = planPromotion(members, observed) ?? planDemotion(members, observed, this.deps.replaceAfterMs);
     if (change !== undefined) this.proposeChange(change);
     for (const member of this.staleAddresses()) this.proposeCommand({ type: 'update', member });
     this.maybeRaiseVersion();
   }
 
   private countSilence(): void {
-    const { raft, replaceAfterMs } = this.parts;
+    const { raft, replaceAfterMs } = this.deps;
     if (replaceAfterMs === 0) return;
     const { id: self, peers } = raft.status();
     for (const { id, recentlyActive } of peers) {
@@ -109,12 +109,12 @@ export class Membership {
 
   /** What the cluster could rise to, as far as this node has heard of the others. */
   get versionPlan(): VersionPlan {
-    return planClusterVersion(this.parts.members.snapshot(), (raftId) => this.told.get(raftId)?.newestVersion);
+    return planClusterVersion(this.deps.members.snapshot(), (raftId) => this.peerIdentities.get(raftId)?.newestVersion);
   }
 
   get redisClusterAddresses(): readonly NodeAddress[] {
-    return this.parts.members.list.flatMap(({ raftId, nodeId }) => {
-      const address = this.told.get(raftId)?.redisClusterAddress ?? '';
+    return this.deps.members.list.flatMap(({ raftId, nodeId }) => {
+      const address = this.peerIdentities.get(raftId)?.redisClusterAddress ?? '';
       return address === '' ? [] : [{ nodeId, address }];
     });
   }
@@ -122,9 +122,9 @@ export class Membership {
   /** Only on a list of nodes that is complete: one that is missing from it might run a release that does not know the version. */
   private maybeRaiseVersion(): void {
     // Behind a founding that is not committed it would have others take that for the one that counts (cluster-identity.ts).
-    if (this.parts.members.clusterId === undefined) return;
+    if (this.deps.members.clusterId === undefined) return;
     const { version } = this.versionPlan;
-    if (version <= this.parts.members.version || this.admissions > 0 || !this.parts.hasTakenOver()) return;
+    if (version <= this.deps.members.version || this.admissions > 0 || !this.deps.hasTakenOver()) return;
     if (this.proposeCommand({ type: 'raise-version', version })) this.askedVersion = version;
   }
 
@@ -148,7 +148,7 @@ export class Membership {
    *
    * @param replaces as PeerHandler.onJoinRequest has it
    */
-  async admit(speaker: Speaker, replaces: boolean): Promise<JoinAnswer> {
+  async admit(speaker: NodeIdentity, replaces: boolean): Promise<JoinAnswer> {
     if (speaker.newestVersion < this.askedVersion) {
       throw new DcacheError('OVERLOADED', 'the cluster goes on to a newer version at this moment; ask again');
     }
@@ -160,8 +160,8 @@ export class Membership {
     }
   }
 
-  private async givePlace(speaker: Speaker, replaces: boolean): Promise<JoinAnswer> {
-    const { members } = this.parts;
+  private async givePlace(speaker: NodeIdentity, replaces: boolean): Promise<JoinAnswer> {
+    const { members } = this.deps;
     const { nodeId, controlAddress, clientAddress, httpAddress, dataAddress, incarnation } = speaker;
     const { clusterId } = members;
     if (clusterId === undefined) throw new DcacheError('NO_LEADER', 'the cluster is being founded; ask again');
@@ -174,8 +174,8 @@ export class Membership {
         `the cluster does not expect a node called ${nodeId}; run \`dcache cluster add ${nodeId}\` first`,
       );
     }
-    const alive = namesakes.find((member) => this.parts.connected().has(member.raftId));
-    if (alive !== undefined || namesakes.some((member) => member.raftId === this.parts.raft.status().id)) {
+    const alive = namesakes.find((member) => this.deps.connected().has(member.raftId));
+    if (alive !== undefined || namesakes.some((member) => member.raftId === this.deps.raft.status().id)) {
       throw new DcacheError(
         'NODE_ID_IN_USE',
         `a node called ${nodeId} is up; stop it first, or start this one with another --id`,
@@ -192,13 +192,13 @@ export class Membership {
     const raftId = members.nextRaftId as RaftId;
     const addresses = { controlAddress, clientAddress, httpAddress, dataAddress };
     const member: Member = { raftId, nodeId, ...addresses, admittedIncarnation: incarnation };
-    this.proposeChangeOrThrow(planAdmission(members.snapshot(), this.parts.confState().learners, member));
+    this.proposeChangeOrThrow(planAdmission(members.snapshot(), this.deps.confState().learners, member));
     await this.waiters.until(() => members.byRaftId(raftId)?.nodeId === nodeId);
     return { type: 'admitted', raftId, clusterId, founders: members.founders };
   }
 
   async remove(nodeId: string): Promise<void> {
-    const { members } = this.parts;
+    const { members } = this.deps;
     const member = members.byNodeId(nodeId);
     if (member === undefined) {
       if (!isNodeId(nodeId) || !members.expected.includes(nodeId)) {
@@ -210,16 +210,16 @@ export class Membership {
       this.proposeCommandOrThrow({ type: 'unexpect', nodeId });
       return this.waiters.until(() => !members.expected.includes(nodeId));
     }
-    if (members.byRaftId(this.parts.raft.status().id)?.nodeId === nodeId) this.handOverBeforeRemoval(nodeId);
+    if (members.byRaftId(this.deps.raft.status().id)?.nodeId === nodeId) this.handOverBeforeRemoval(nodeId);
     this.removalOf(nodeId);
-    return this.parts.whenDrained(member.nodeId, async () => {
+    return this.deps.whenDrained(member.nodeId, async () => {
       this.proposeChangeOrThrow(this.removalOf(nodeId));
       await this.waiters.until(() => members.byNodeId(nodeId) === undefined);
     });
   }
 
   private removalOf(nodeId: string): MembershipChange {
-    const removal = planRemoval(this.parts.members.snapshot(), this.parts.confState().voters, nodeId);
+    const removal = planRemoval(this.deps.members.snapshot(), this.deps.confState().voters, nodeId);
     if (removal === undefined) {
       throw new DcacheError(
         'INVALID_ARGUMENT',
@@ -234,8 +234,8 @@ export class Membership {
    * vote. Always throws, unless it votes alone and planRemoval has the say.
    */
   private handOverBeforeRemoval(nodeId: string): void {
-    if (this.parts.confState().voters.length === 1) return;
-    if (!this.parts.handOverLeadership()) {
+    if (this.deps.confState().voters.length === 1) return;
+    if (!this.deps.handOverLeadership()) {
       throw new DcacheError(
         'NOT_ENOUGH_NODES',
         `${nodeId} leads, and no other voter is up to take over; start one first`,
@@ -245,7 +245,7 @@ export class Membership {
   }
 
   async expect(nodeId: string): Promise<void> {
-    const { members } = this.parts;
+    const { members } = this.deps;
     if (!isNodeId(nodeId)) {
       throw new DcacheError(
         'INVALID_ARGUMENT',
@@ -263,7 +263,7 @@ export class Membership {
 
   /** Resolves when it is in force here. */
   async setKeyEvents(letters: string): Promise<void> {
-    const { members } = this.parts;
+    const { members } = this.deps;
     const before = members.snapshot();
     this.proposeCommandOrThrow({ type: 'key-events', letters });
     return this.waiters.until(() => members.snapshot() !== before && members.keyEvents === letters);
@@ -271,15 +271,15 @@ export class Membership {
 
   /** Resolves when it is in force here. */
   async setPersist(persist: Persist): Promise<void> {
-    const { members } = this.parts;
+    const { members } = this.deps;
     const before = members.snapshot();
     this.proposeCommandOrThrow({ type: 'persist', persist });
     return this.waiters.until(() => members.snapshot() !== before && members.persist === persist);
   }
 
   private observe(): MembershipObservation {
-    const { raft, tickMs } = this.parts;
-    const { voters, votersOutgoing, learners } = this.parts.confState();
+    const { raft, tickMs } = this.deps;
+    const { voters, votersOutgoing, learners } = this.deps.confState();
     const status = raft.status();
     const progress = status.peers.map(({ id, match, recentlyActive }) => {
       return { raftId: id, match, recentlyActive, silentMs: (this.silentTicks.get(id) ?? 0) * tickMs };
@@ -290,8 +290,8 @@ export class Membership {
   /** Members as they describe themselves, where the list has other addresses of them. */
   private staleAddresses(): readonly Member[] {
     const stale: Member[] = [];
-    for (const member of this.parts.members.list) {
-      const speaker = this.told.get(member.raftId);
+    for (const member of this.deps.members.list) {
+      const speaker = this.peerIdentities.get(member.raftId);
       if (speaker === undefined || speaker.nodeId !== member.nodeId) continue;
       const { controlAddress, clientAddress, httpAddress, dataAddress } = speaker;
       const current: Member = { ...member, controlAddress, clientAddress, httpAddress, dataAddress };
@@ -301,12 +301,12 @@ export class Membership {
   }
 
   private proposeCommand(command: MemberCommand): boolean {
-    return this.parts.raft.propose(encodeMemberCommand(command)).type === 'appended';
+    return this.deps.raft.propose(encodeMemberCommand(command)).type === 'appended';
   }
 
   private proposeChange({ changes, added }: MembershipChange): boolean {
     const context = added.length === 0 ? new Uint8Array(0) : encodeAddedMembers(added);
-    return this.parts.raft.proposeMembership({ transition: 'auto', changes, context }).type === 'appended';
+    return this.deps.raft.proposeMembership({ transition: 'auto', changes, context }).type === 'appended';
   }
 
   private proposeCommandOrThrow(command: MemberCommand): void {

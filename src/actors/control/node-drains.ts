@@ -26,7 +26,7 @@ interface Emptying {
   readonly sinceMs: number;
 }
 
-export interface NodeDrainsParts {
+export interface NodeDrainsDeps {
   readonly monitor: NodeObserver;
   readonly scheduler: Scheduler;
   readonly map: () => ClusterMap;
@@ -44,13 +44,13 @@ interface Waiting {
 }
 
 export class NodeDrains {
-  private readonly parts: NodeDrainsParts;
+  private readonly deps: NodeDrainsDeps;
   /** Removals that have not settled, by node. */
-  private readonly underWay = new Map<NodeId, Promise<void>>();
+  private readonly inProgress = new Map<NodeId, Promise<void>>();
   private waiting: readonly Waiting[] = [];
 
-  constructor(parts: NodeDrainsParts) {
-    this.parts = parts;
+  constructor(deps: NodeDrainsDeps) {
+    this.deps = deps;
   }
 
   /**
@@ -59,10 +59,10 @@ export class NodeDrains {
    * NO_LEADER when this node leads no more; the node stays a member then. Who asks for a removal that is under way waits for that one.
    */
   drain(nodeId: NodeId, remove: () => Promise<void>): Promise<void> {
-    const before = this.underWay.get(nodeId);
+    const before = this.inProgress.get(nodeId);
     if (before !== undefined) return before;
-    const removal = this.remove(nodeId, remove).finally(() => this.underWay.delete(nodeId));
-    this.underWay.set(nodeId, removal);
+    const removal = this.remove(nodeId, remove).finally(() => this.inProgress.delete(nodeId));
+    this.inProgress.set(nodeId, removal);
     return removal;
   }
 
@@ -80,8 +80,8 @@ export class NodeDrains {
   }
 
   private async remove(nodeId: NodeId, remove: () => Promise<void>): Promise<void> {
-    const { monitor } = this.parts;
-    this.requireRoom(nodeId);
+    const { monitor } = this.deps;
+    this.requireCapacity(nodeId);
     monitor.beginEmptying(nodeId);
     try {
       await this.untilOut(nodeId);
@@ -91,8 +91,8 @@ export class NodeDrains {
     }
   }
 
-  private requireRoom(nodeId: NodeId): void {
-    const { monitor, scheduler, map } = this.parts;
+  private requireCapacity(nodeId: NodeId): void {
+    const { monitor, scheduler, map } = this.deps;
     const emptying = planEmptying(map(), monitor.observations(scheduler.nowMs()), nodeId);
     if (emptying === undefined || emptying.room >= emptying.places) return;
     const { places, room } = emptying;
@@ -103,16 +103,16 @@ export class NodeDrains {
 
   private untilOut(nodeId: NodeId): Promise<void> {
     return new Promise((resolve, reject) => {
-      const emptying = { places: 0, sinceMs: this.parts.scheduler.nowMs() };
+      const emptying = { places: 0, sinceMs: this.deps.scheduler.nowMs() };
       this.waiting = [...this.waiting, { nodeId, emptying, untilMs: Infinity, resolve, reject }];
       this.look();
-      this.parts.onAsked();
+      this.deps.onAsked();
     });
   }
 
   /** Whether its places still move to others. When they do no more, it leaves those that it has. */
   private isEmptying(waiting: Waiting): boolean {
-    const { monitor, scheduler, map } = this.parts;
+    const { monitor, scheduler, map } = this.deps;
     const { nodeId, emptying } = waiting;
     if (emptying === undefined) return false;
     const nowMs = scheduler.nowMs();
@@ -135,7 +135,7 @@ export class NodeDrains {
   private settle(waiting: Waiting): boolean {
     if (this.isEmptying(waiting)) return false;
     const { nodeId, untilMs, resolve, reject } = waiting;
-    const { monitor, scheduler, map } = this.parts;
+    const { monitor, scheduler, map } = this.deps;
     const nowMs = scheduler.nowMs();
     const observed = monitor.observations(nowMs);
     const member = map()

@@ -7,11 +7,11 @@
  * nodes could be older before that than what its predecessor has confirmed.
  */
 import { DcacheError } from '../../base/errors.js';
-import { MAX_PATIENCE } from '../../base/patience.js';
+import { MAX_TIMEOUT_FACTOR } from '../../base/patience.js';
 import type { Prng } from '../../base/prng.js';
 import type { DataReport } from '../../cluster/heartbeat.js';
 import { foundersAsMembers } from '../../cluster/members.js';
-import type { Speaker } from '../../cluster/speaker.js';
+import type { NodeIdentity } from '../../cluster/speaker.js';
 import type { Users } from '../../cluster/users.js';
 import type { ClusterView } from '../../cluster/view.js';
 import { payloadBytes } from '../../raft/entry-size.js';
@@ -25,7 +25,7 @@ import { askRaft } from './ask-raft.js';
 import type { ClusterIdentity } from './cluster-identity.js';
 import type { ClusterState, UserTable } from './cluster-state.js';
 import { type ControlMessage, isHeartbeatMessage } from './control-message.js';
-import { type ControlOptions, type ControlParts, type ControlRequests, DEFAULT_FLOW } from './control-options.js';
+import { type ControlOptions, type ControlDeps, type ControlRequests, DEFAULT_FLOW } from './control-options.js';
 import type { DataLosses } from './data-losses.js';
 import { DiscoveryDriver } from './discovery-driver.js';
 import { EccControl } from './ecc-control.js';
@@ -38,9 +38,9 @@ import type { SnapshotKeeper } from './snapshot-keeper.js';
 import type { SnapshotTransfer } from './snapshot-transfer.js';
 import { UserAdmin } from './user-admin.js';
 
-export type Hearsay = Pick<ClusterView, 'heldBackBy' | 'redisClusterAddresses'>;
+export type PeerReports = Pick<ClusterView, 'heldBackBy' | 'redisClusterAddresses'>;
 
-export interface ParticipantParts extends Omit<ControlParts, 'files' | 'close'> {
+export interface ParticipantDeps extends Omit<ControlDeps, 'files' | 'close'> {
   readonly options: ControlOptions;
   /** With the place that the node has. */
   readonly identity: ClusterIdentity;
@@ -60,11 +60,11 @@ export interface ParticipantParts extends Omit<ControlParts, 'files' | 'close'> 
 
 export class Participant {
   readonly discovery: DiscoveryDriver;
-  private readonly parts: ParticipantParts;
+  private readonly deps: ParticipantDeps;
   private readonly raft: RaftStateMachine;
   private readonly membership: Membership;
   private readonly userAdmin: UserAdmin;
-  private readonly userNews: UserNews;
+  private readonly userUpdates: UserUpdates;
   private readonly ecc: EccControl | undefined;
   /** As Raft has told last; `status` is of this moment. */
   private softState: SoftState = { leader: 0, role: 'follower' };
@@ -73,9 +73,9 @@ export class Participant {
   /** Reads of this node wait for entries up to here. */
   private awaitedIndex = 0;
 
-  constructor(parts: ParticipantParts) {
-    this.parts = parts;
-    const { options, identity, state, transport, scheduler } = parts;
+  constructor(deps: ParticipantDeps) {
+    this.deps = deps;
+    const { options, identity, state, transport, scheduler } = deps;
     this.raft = this.newRaft();
     this.membership = new Membership({
       raft: this.raft,
@@ -93,10 +93,10 @@ export class Participant {
     const { members, users } = state;
     this.userAdmin = new UserAdmin({ raft, members, users, scheduler });
     const { incarnation } = options.speaker;
-    const tellUsers = (told: Users): void => parts.emit({ type: 'users', users: told });
-    this.userNews = new UserNews({ raft, users, incarnation, emit: tellUsers }, raft.status().applied);
+    const tellUsers = (published: Users): void => deps.emit({ type: 'users', users: published });
+    this.userUpdates = new UserUpdates({ raft, users, incarnation, emit: tellUsers }, raft.status().applied);
     const speaker = identity.speaker();
-    this.membership.onSpeaker(speaker);
+    this.membership.onPeerIdentity(speaker);
     const { ecc } = options;
     const { tickMs, heartbeatTicks, electionTicks } = options.timings;
     const { raftId, nodeId } = speaker;
@@ -105,10 +105,10 @@ export class Participant {
       raft,
       members,
       transport,
-      emit: (view) => parts.emit({ type: 'discovery', view }),
+      emit: (view) => deps.emit({ type: 'discovery', view }),
     });
     const raftHeartbeatMs = tickMs * heartbeatTicks;
-    if (ecc !== undefined) this.ecc = new EccControl({ ...parts, ecc, speaker, raft: this.raft, raftHeartbeatMs });
+    if (ecc !== undefined) this.ecc = new EccControl({ ...deps, ecc, speaker, raft: this.raft, raftHeartbeatMs });
   }
 
   stop(): void {
@@ -134,7 +134,7 @@ export class Participant {
 
   /** Proposals and reads of one turn. Returns what can be said of them at once. */
   ask(requests: ControlRequests): readonly ControlEvent[] {
-    return askRaft(requests, this.raft, this.parts.options.speaker.incarnation);
+    return askRaft(requests, this.raft, this.deps.options.speaker.incarnation);
   }
 
   /** The main thread has applied everything up to `index`. */
@@ -151,7 +151,7 @@ export class Participant {
     if (this.isLeader) this.membership.onTick();
     const isDue = this.raft.ticksUntilDue === 1;
     this.raft.tick();
-    this.userNews.onTick();
+    this.userUpdates.onTick();
     if (isDue) this.ecc?.onRaftDue();
   }
 
@@ -166,7 +166,7 @@ export class Participant {
       this.raft.step(messages);
     } catch (error) {
       // The messages are well-formed and the core refuses what it cannot use: the log cannot be read, or there is a defect.
-      this.parts.fail(error);
+      this.deps.fail(error);
     }
   }
 
@@ -184,8 +184,8 @@ export class Participant {
     this.ecc?.endHeartbeats();
   }
 
-  onSpeaker(speaker: Speaker): void {
-    this.membership.onSpeaker(speaker);
+  onPeerIdentity(speaker: NodeIdentity): void {
+    this.membership.onPeerIdentity(speaker);
   }
 
   onPeerUnreachable(raftId: number): void {
@@ -203,7 +203,7 @@ export class Participant {
   }
 
   /** What the other members have said of themselves, as far as people and clients are told of it. */
-  get hearsay(): Hearsay {
+  get peerReports(): PeerReports {
     const { versionPlan, redisClusterAddresses } = this.membership;
     return { heldBackBy: versionPlan.heldBackBy, redisClusterAddresses };
   }
@@ -232,12 +232,12 @@ export class Participant {
     const others = status.peers.filter((peer) => peer.id !== status.id && !peer.learner);
     const active = others.filter(({ recentlyActive }) => recentlyActive);
     // With each election timeout the core forgets who is active, until the next answers are there.
-    const voters = active.length > 0 ? active : others.filter(({ id }) => this.parts.transport.connected().has(id));
+    const voters = active.length > 0 ? active : others.filter(({ id }) => this.deps.transport.connected().has(id));
     const most = Math.max(...voters.map(({ match }) => match));
     const best = voters.filter(({ match }) => match === most);
     if (best.length === 0) return false;
     // Any of them: two nodes that are to be removed at the same time would hand it to each other for ever.
-    const { id } = this.parts.prng.pick(best);
+    const { id } = this.deps.prng.pick(best);
     this.raft.transferLeader(id);
     return true;
   }
@@ -245,7 +245,7 @@ export class Participant {
   // ------------------------------------------------------------------ what comes out of the core
 
   private newRaft(): RaftStateMachine {
-    const { options, identity, state, log, scheduler, logger, prng } = this.parts;
+    const { options, identity, state, log, scheduler, logger, prng } = this.deps;
     const { timings } = options;
     return new RaftStateMachine(
       {
@@ -255,7 +255,7 @@ export class Participant {
         prng: prng.fork(),
         electionTicks: timings.electionTicks,
         heartbeatTicks: timings.heartbeatTicks,
-        maxPatience: MAX_PATIENCE,
+        maxPatience: MAX_TIMEOUT_FACTOR,
         preVote: true,
         checkQuorum: true,
         stepDownOnRemoval: true,
@@ -267,7 +267,7 @@ export class Participant {
         scheduler,
         logger,
         // In ecc mode what is committed is the map, which the other nodes wait for.
-        holdsCommitNews: options.ecc === undefined,
+        holdsCommitNotices: options.ecc === undefined,
         listener: {
           send: (messages) => this.send(messages),
           onSoftState: (soft) => this.onSoftState(soft),
@@ -277,7 +277,7 @@ export class Participant {
           onMembership: (change, confState, entry) => state.onMembership(change, confState, entry),
           onReadState: (read) => this.onReadState(read),
           onSnapshot: (snapshot) => this.onSnapshot(snapshot),
-          onLogFailure: (error) => this.parts.fail(error),
+          onLogFailure: (error) => this.deps.fail(error),
         },
       },
     );
@@ -285,7 +285,7 @@ export class Participant {
 
   /** Snapshots go their own way: the state is not in the message. */
   private send(messages: readonly PeerMessage[]): void {
-    const { transport, traffic } = this.parts;
+    const { transport, traffic } = this.deps;
     transport.send(messages.filter(({ type }) => type !== 'snapshot'));
     this.ecc?.onRaftSends();
     for (const message of messages) if (message.type === 'snapshot') void traffic.send(message);
@@ -296,15 +296,15 @@ export class Participant {
     if (!this.isLeader) {
       this.membership.onLeadershipLost();
       this.userAdmin.onLeadershipLost();
-    } else if (this.parts.state.members.clusterId === undefined) this.proposeFounding();
-    if (this.leader !== 0) this.userNews.onLeader();
+    } else if (this.deps.state.members.clusterId === undefined) this.proposeFounding();
+    if (this.leader !== 0) this.userUpdates.onLeader();
     this.ecc?.onSoftState(softState);
-    this.parts.onSoftState();
+    this.deps.onSoftState();
   }
 
   /** The first leader's bootstrap entry. A later leader finds it in its log or proposes again; only the first counts. */
   private proposeFounding(): void {
-    const { options, identity, newClusterId } = this.parts;
+    const { options, identity, newClusterId } = this.deps;
     const members = foundersAsMembers(options.founders, options.speaker);
     this.raft.propose(identity.foundingEntry(newClusterId(), members));
   }
@@ -314,26 +314,26 @@ export class Participant {
     this.appliedTerm = last?.term ?? this.appliedTerm;
     // A follower's store is needed by nobody but its reads, so it is brought up to date for many entries at a time.
     const isAwaited = this.isLeader || this.ecc !== undefined || (entries[0]?.index ?? 0) <= this.awaitedIndex;
-    if (isAwaited || payloadBytes(entries) >= HANDED_OVER_BYTES) this.parts.emit(committedEvent(entries));
-    else this.parts.emitLater(committedEvent(entries));
-    if (last !== undefined) this.userNews.onApplied(last.index);
+    if (isAwaited || payloadBytes(entries) >= HANDED_OVER_BYTES) this.deps.emit(committedEvent(entries));
+    else this.deps.emitLater(committedEvent(entries));
+    if (last !== undefined) this.userUpdates.onApplied(last.index);
     this.ecc?.onCommitted(entries);
-    if (this.parts.snapshots.onCommitted(entries)) this.parts.emit({ type: 'snapshot-due' });
+    if (this.deps.snapshots.onCommitted(entries)) this.deps.emit({ type: 'snapshot-due' });
     this.membership.onApplied();
     this.userAdmin.onApplied();
   }
 
   private onReadState(state: ReadState): void {
-    const ticket = ticketOfReadContext(state.context, this.parts.options.speaker.incarnation);
+    const ticket = ticketOfReadContext(state.context, this.deps.options.speaker.incarnation);
     if (ticket !== undefined) {
       this.awaitedIndex = Math.max(this.awaitedIndex, state.index);
-      this.parts.emit({ type: 'read-ready', ticket, index: state.index });
-    } else if (!this.userNews.onReadState(state)) this.ecc?.onReadState(state);
+      this.deps.emit({ type: 'read-ready', ticket, index: state.index });
+    } else if (!this.userUpdates.onReadState(state)) this.ecc?.onReadState(state);
   }
 
   private onSnapshot(snapshot: Snapshot): void {
-    this.parts.state.onSnapshot(snapshot);
-    this.userNews.onApplied(snapshot.metadata.index);
+    this.deps.state.onSnapshot(snapshot);
+    this.userUpdates.onApplied(snapshot.metadata.index);
     this.ecc?.onRestored(snapshot.metadata);
   }
 }
@@ -369,7 +369,7 @@ export function committedEvent(entries: readonly Entry[]): ControlEvent {
 /** An answer takes a round trip; a question or its answer may be lost. */
 const TICKS_BETWEEN_QUESTIONS = 5;
 
-interface UserNewsParts {
+interface UserUpdatesDeps {
   readonly raft: Pick<RaftStateMachine, 'readIndex'>;
   readonly users: Pick<UserTable, 'current'>;
   /** Of this life. */
@@ -381,17 +381,17 @@ interface UserNewsParts {
  * Tells the main thread the users: whenever they change, but not before this node has caught up after its start. What it has applied until then may
  * be from a time without users, when everybody might do everything. So it asks the leader once how far the log was committed, as a read does.
  */
-export class UserNews {
-  private readonly parts: UserNewsParts;
+export class UserUpdates {
+  private readonly deps: UserUpdatesDeps;
   private applied: number;
   /** What had been committed when this life asked; undefined until that is known. */
   private needed: number | undefined;
-  private told: Users | undefined;
+  private published: Users | undefined;
   private ticks = 0;
 
   /** @param applied the index that the state begins with */
-  constructor(parts: UserNewsParts, applied: number) {
-    this.parts = parts;
+  constructor(deps: UserUpdatesDeps, applied: number) {
+    this.deps = deps;
     this.applied = applied;
   }
 
@@ -406,27 +406,27 @@ export class UserNews {
 
   /** Whether the answer was for this. */
   onReadState({ context, index }: ReadState): boolean {
-    if (!isCatchUpContext(context, this.parts.incarnation)) return false;
+    if (!isCatchUpContext(context, this.deps.incarnation)) return false;
     this.needed ??= index;
-    this.maybeTell();
+    this.maybePublish();
     return true;
   }
 
   /** The state is that of this index. */
   onApplied(index: number): void {
     this.applied = index;
-    this.maybeTell();
+    this.maybePublish();
   }
 
   private ask(): void {
     // Refused while nobody leads: asked again then.
-    this.parts.raft.readIndex(encodeCatchUpContext(this.parts.incarnation));
+    this.deps.raft.readIndex(encodeCatchUpContext(this.deps.incarnation));
   }
 
-  private maybeTell(): void {
-    const { current } = this.parts.users;
-    if (this.needed === undefined || this.applied < this.needed || current === this.told) return;
-    this.told = current;
-    this.parts.emit(current);
+  private maybePublish(): void {
+    const { current } = this.deps.users;
+    if (this.needed === undefined || this.applied < this.needed || current === this.published) return;
+    this.published = current;
+    this.deps.emit(current);
   }
 }

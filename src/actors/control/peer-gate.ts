@@ -10,7 +10,7 @@
  */
 import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
-import { type Founder, refuseSpeaker, sortedFounders, type Speaker } from '../../cluster/speaker.js';
+import { type Founder, refusePeer, sortedFounders, type NodeIdentity } from '../../cluster/speaker.js';
 import type { KnownPeers } from './known-peers.js';
 import type { MemberTable } from './member-table.js';
 import type { PeerAddress } from './ports.js';
@@ -27,8 +27,8 @@ export class PeerGate {
   }
 
   /** Throws the DcacheError that `other` is to be told when it is not listened to. */
-  admit(self: Speaker, other: Speaker): void {
-    const refusal = refuseSpeaker(self, other);
+  admit(self: NodeIdentity, other: NodeIdentity): void {
+    const refusal = refusePeer(self, other);
     if (refusal !== undefined) throw new DcacheError(refusal.code, refusal.message);
     if (this.members.wasRemoved(other.raftId)) {
       throw new DcacheError(
@@ -76,7 +76,7 @@ export class PeerBook {
   }
 
   /** A peer of this cluster has introduced itself. True when `peersOf` has changed by that. */
-  onSpeaker({ raftId, clusterId, nodeId, controlAddress }: Speaker): boolean {
+  onPeerIdentity({ raftId, clusterId, nodeId, controlAddress }: NodeIdentity): boolean {
     if (raftId === 0 || clusterId === '') return false;
     const listed = this.members.byRaftId(raftId);
     if (listed !== undefined && listed.nodeId !== nodeId) return false;

@@ -1,7 +1,7 @@
 /** What the control actor needs of the world. Adapters implement these on gRPC; the simulator on virtual time. */
 import type { ControlMessage } from './control-message.js';
 import type { Incarnation, NodeId, RaftId } from '../../base/ids.js';
-import type { Speaker } from '../../cluster/speaker.js';
+import type { NodeIdentity } from '../../cluster/speaker.js';
 import type { PeerMessage, SnapshotMessage } from '../../raft/messages.js';
 
 export interface PeerAddress {
@@ -46,7 +46,7 @@ export interface PeerTransport {
   /** The peers that a connection stands to: raft ids, with the control address that it goes to. */
   connected(): ReadonlyMap<number, string>;
   /** Who listens at `controlAddress`. Rejects when nobody answers within `timeoutMs`, or refuses. */
-  hello(controlAddress: string, timeoutMs: number): Promise<Speaker>;
+  hello(controlAddress: string, timeoutMs: number): Promise<NodeIdentity>;
   /** @param replaces see PeerHandler. Rejects with a DcacheError when nobody answers within `timeoutMs`, or refuses. */
   join(controlAddress: string, replaces: boolean, timeoutMs: number): Promise<JoinAnswer>;
 }
@@ -61,9 +61,9 @@ export interface SnapshotReceiver {
 /** What the transport asks of the control actor. */
 export interface PeerHandler {
   /** This node as it introduces itself. */
-  speaker(): Speaker;
+  speaker(): NodeIdentity;
   /** Throws a DcacheError that says why `speaker` is not listened to. Called before the first message of each stream. */
-  admitSpeaker(speaker: Speaker): void;
+  admitPeer(speaker: NodeIdentity): void;
   onPeerMessages(messages: readonly PeerMessage[]): void;
   onControl(from: ControlSender, message: ControlMessage): void;
   /**
@@ -72,7 +72,7 @@ export interface PeerHandler {
    */
   onSnapshotStream(message: SnapshotMessage): Promise<SnapshotReceiver>;
   /** @param replaces whether it is to take the place of the node of its name even if that one was at another address. */
-  onJoinRequest(speaker: Speaker, replaces: boolean): Promise<JoinAnswer>;
+  onJoinRequest(speaker: NodeIdentity, replaces: boolean): Promise<JoinAnswer>;
   onPeerConnected(): void;
   /** The connection to a peer has broken. */
   onPeerUnreachable(raftId: number): void;

@@ -12,7 +12,7 @@ const LONGEST_MS = 200;
 /** Timers may fire that much too early by the clock of `nowMs`. */
 const EARLY_MS = 1;
 
-export interface RaftClockParts {
+export interface RaftClockDeps {
   readonly scheduler: Scheduler;
   readonly tickMs: number;
   readonly isLeader: () => boolean;
@@ -23,19 +23,19 @@ export interface RaftClockParts {
 }
 
 export class RaftClock {
-  private readonly parts: RaftClockParts;
+  private readonly deps: RaftClockDeps;
   /** Ticks have passed until then. */
   private lastMs = 0;
   private dueMs = Infinity;
   private cancel: () => void = () => undefined;
   private stopped = false;
 
-  constructor(parts: RaftClockParts) {
-    this.parts = parts;
+  constructor(deps: RaftClockDeps) {
+    this.deps = deps;
   }
 
   start(): void {
-    this.lastMs = this.parts.scheduler.nowMs();
+    this.lastMs = this.deps.scheduler.nowMs();
     this.plan();
   }
 
@@ -57,16 +57,16 @@ export class RaftClock {
   }
 
   private get together(): number {
-    const most = Math.max(1, Math.floor(LONGEST_MS / this.parts.tickMs));
-    return Math.min(most, this.parts.ticksUntilDue());
+    const most = Math.max(1, Math.floor(LONGEST_MS / this.deps.tickMs));
+    return Math.min(most, this.deps.ticksUntilDue());
   }
 
   private get nextMs(): number {
-    return this.lastMs + this.together * this.parts.tickMs;
+    return this.lastMs + this.together * this.deps.tickMs;
   }
 
   private plan(): void {
-    const { scheduler } = this.parts;
+    const { scheduler } = this.deps;
     this.dueMs = this.nextMs;
     this.cancel = scheduler.after(Math.max(EARLY_MS, this.dueMs - scheduler.nowMs()), () => {
       this.pass(true);
@@ -75,7 +75,7 @@ export class RaftClock {
   }
 
   private pass(mayAct: boolean): void {
-    const { scheduler, tickMs, isLeader } = this.parts;
+    const { scheduler, tickMs, isLeader } = this.deps;
     const nowMs = scheduler.nowMs();
     const passed = Math.floor((nowMs - this.lastMs + EARLY_MS) / tickMs);
     if (passed < 1) return;
@@ -85,6 +85,6 @@ export class RaftClock {
     const ticks = Math.min(passed, acts ? together : together - 1);
     if (ticks === 0) return;
     this.lastMs = isLate ? nowMs : this.lastMs + ticks * tickMs;
-    this.parts.onTicks(ticks, mayAct);
+    this.deps.onTicks(ticks, mayAct);
   }
 }

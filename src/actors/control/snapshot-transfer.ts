@@ -15,14 +15,14 @@ export interface SnapshotSending {
   readonly bytesPerSecond: number;
 }
 
-interface UnderWay {
+interface InProgress {
   readonly raftId: number;
   readonly totalBytes: number;
   readonly sinceMs: number;
   doneBytes: number;
 }
 
-export interface SnapshotTransferParts {
+export interface SnapshotTransferDeps {
   readonly transport: Pick<PeerTransport, 'sendSnapshot'>;
   readonly files: SnapshotFiles;
   readonly logger: Logger;
@@ -34,16 +34,16 @@ export interface SnapshotTransferParts {
 }
 
 export class SnapshotTransfer {
-  private readonly parts: SnapshotTransferParts;
-  private readonly underWay = new Set<UnderWay>();
+  private readonly deps: SnapshotTransferDeps;
+  private readonly inProgress = new Set<InProgress>();
 
-  constructor(parts: SnapshotTransferParts) {
-    this.parts = parts;
+  constructor(deps: SnapshotTransferDeps) {
+    this.deps = deps;
   }
 
   get sending(): readonly SnapshotSending[] {
-    const nowMs = this.parts.nowMs();
-    return [...this.underWay].map(({ raftId, totalBytes, doneBytes, sinceMs }) => {
+    const nowMs = this.deps.nowMs();
+    return [...this.inProgress].map(({ raftId, totalBytes, doneBytes, sinceMs }) => {
       const bytesPerSecond = nowMs <= sinceMs ? 0 : Math.round((doneBytes * 1000) / (nowMs - sinceMs));
       return { raftId, totalBytes, doneBytes, bytesPerSecond };
     });
@@ -51,30 +51,30 @@ export class SnapshotTransfer {
 
   /** Never rejects: the outcome is told by `onSent`. */
   async send(message: SnapshotMessage): Promise<void> {
-    const { transport, files, logger } = this.parts;
+    const { transport, files, logger } = this.deps;
     const { index } = message.snapshot.metadata;
     logger.info({ to: message.to, index }, 'sending a snapshot');
     let succeeded = false;
-    let underWay: UnderWay | undefined;
+    let inProgress: InProgress | undefined;
     try {
       const { file } = decodeDescription(message.snapshot.data);
-      underWay = { raftId: message.to, totalBytes: file.bytes, doneBytes: 0, sinceMs: this.parts.nowMs() };
-      this.underWay.add(underWay);
-      await transport.sendSnapshot(message, counted(files.read(file), underWay));
+      inProgress = { raftId: message.to, totalBytes: file.bytes, doneBytes: 0, sinceMs: this.deps.nowMs() };
+      this.inProgress.add(inProgress);
+      await transport.sendSnapshot(message, counted(files.read(file), inProgress));
       succeeded = true;
     } catch (error) {
       logger.warn({ to: message.to, index, ...errorFields(error) }, 'a snapshot could not be sent');
     } finally {
-      if (underWay !== undefined) this.underWay.delete(underWay);
+      if (inProgress !== undefined) this.inProgress.delete(inProgress);
     }
-    this.parts.onSent(message.to, succeeded);
+    this.deps.onSent(message.to, succeeded);
   }
 
   /** Throws MalformedBytes when the message names no snapshot. Rejects when the file cannot be made. */
   async receive(message: SnapshotMessage): Promise<SnapshotReceiver> {
     const { metadata, data } = message.snapshot;
     const { file } = decodeDescription(data);
-    const writer = await this.parts.files.create(metadata.index, metadata.term);
+    const writer = await this.deps.files.create(metadata.index, metadata.term);
     let received = 0;
     return {
       write: (piece) => {
@@ -88,17 +88,17 @@ export class SnapshotTransfer {
         if (written.name !== file.name || written.bytes !== file.bytes) {
           throw new DcacheError('INVALID_ARGUMENT', 'the snapshot arrived damaged; send it again');
         }
-        this.parts.onArrived(message);
+        this.deps.onArrived(message);
       },
     };
   }
 }
 
 /** A piece counts when the next one is asked for: the transport has room again. */
-async function* counted(pieces: AsyncIterable<Uint8Array>, underWay: UnderWay): AsyncIterable<Uint8Array> {
+async function* counted(pieces: AsyncIterable<Uint8Array>, inProgress: InProgress): AsyncIterable<Uint8Array> {
   for await (const piece of pieces) {
     const { length } = piece;
     yield piece;
-    underWay.doneBytes += length;
+    inProgress.doneBytes += length;
   }
 }

@@ -15,7 +15,7 @@ export const SPELL_MS = 10;
 /** With so much, a message is worth its cost. */
 const MOST_HELD_BYTES = 64 * 1024;
 
-export interface SpareFollowersParts {
+export interface SpareFollowersDeps {
   readonly scheduler: Scheduler;
   readonly quorum: () => Quorum;
   readonly send: (messages: readonly PeerMessage[]) => void;
@@ -28,7 +28,7 @@ interface Held {
 }
 
 export class SpareFollowers {
-  private readonly parts: SpareFollowersParts;
+  private readonly deps: SpareFollowersDeps;
   /** By raft id, of those that are spared. */
   private readonly held = new Map<number, Held>();
   /** During a spell. */
@@ -39,8 +39,8 @@ export class SpareFollowers {
   private before = { ...this.sent };
   private readonly quick = new Set<number>();
 
-  constructor(parts: SpareFollowersParts) {
-    this.parts = parts;
+  constructor(deps: SpareFollowersDeps) {
+    this.deps = deps;
   }
 
   /** What is to be sent now, when `messages` are to be sent. */
@@ -63,14 +63,14 @@ export class SpareFollowers {
   /** The core has taken this message of a peer. */
   onHeard(message: PeerMessage): void {
     if (this.cancelTimer !== undefined || !this.isFresh(message)) return;
-    const { quick, parts } = this;
-    const quorum = parts.quorum();
+    const { quick, deps } = this;
+    const quorum = deps.quorum();
     quick.add(message.to).add(message.from);
     if (quorumVote(quorum, (id) => quick.has(id)) !== 'won') return;
     for (const id of quorum.voters) {
       if (!quick.has(id)) this.held.set(id, { append: undefined, heartbeat: undefined, bytes: 0 });
     }
-    this.cancelTimer = parts.scheduler.after(SPELL_MS, () => this.endSpell());
+    this.cancelTimer = deps.scheduler.after(SPELL_MS, () => this.endSpell());
   }
 
   stop(): void {
@@ -100,7 +100,7 @@ export class SpareFollowers {
     this.held.clear();
     this.quick.clear();
     this.before = { ...this.sent };
-    if (messages.length > 0) this.parts.send(messages);
+    if (messages.length > 0) this.deps.send(messages);
   }
 }
 

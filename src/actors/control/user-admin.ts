@@ -18,7 +18,7 @@ import { AppliedWaiters } from './applied-waiters.js';
 import type { UserTable } from './cluster-state.js';
 import type { MemberTable } from './member-table.js';
 
-export interface UserAdminParts {
+export interface UserAdminDeps {
   readonly raft: Pick<RaftStateMachine, 'propose'>;
   readonly members: Pick<MemberTable, 'version'>;
   readonly users: UserTable;
@@ -26,14 +26,14 @@ export interface UserAdminParts {
 }
 
 export class UserAdmin {
-  private readonly parts: UserAdminParts;
+  private readonly deps: UserAdminDeps;
   private readonly waiters: AppliedWaiters;
   /** Of the newest command that this leader has proposed. */
   private proposedIndex = 0;
 
-  constructor(parts: UserAdminParts) {
-    this.parts = parts;
-    this.waiters = new AppliedWaiters(parts.scheduler);
+  constructor(deps: UserAdminDeps) {
+    this.deps = deps;
+    this.waiters = new AppliedWaiters(deps.scheduler);
   }
 
   /** Resolves when it is in force. Rejects with INVALID_ARGUMENT, or when the cluster cannot have users yet, and as AppliedWaiters does. */
@@ -57,7 +57,7 @@ export class UserAdmin {
   }
 
   private async command(plan: (users: Users) => UserCommand): Promise<void> {
-    const { raft, members, users } = this.parts;
+    const { raft, members, users } = this.deps;
     requireUsers(members.version);
     // Another caller may have been faster when this one goes on.
     while (users.lastIndex < this.proposedIndex) await this.isApplied(this.proposedIndex).catch(notProposed);
@@ -68,7 +68,7 @@ export class UserAdmin {
   }
 
   private isApplied(index: number): Promise<void> {
-    return this.waiters.until(() => this.parts.users.lastIndex >= index);
+    return this.waiters.until(() => this.deps.users.lastIndex >= index);
   }
 }
 

@@ -2,7 +2,7 @@
  * Tells the main thread the ClusterView, as often as it says something new. Whoever knows that something may have changed calls
  * `tell`; what the view is made of is looked at then.
  */
-import type { Founder, Speaker } from '../../cluster/speaker.js';
+import type { Founder, NodeIdentity } from '../../cluster/speaker.js';
 import { type ClusterView, majorityOf, type NodeRole, sameView } from '../../cluster/view.js';
 import type { SoftState } from '../../raft/ready.js';
 import type { NodeStatus } from '../../raft/status.js';
@@ -12,12 +12,12 @@ import type { ClusterState } from './cluster-state.js';
 import type { EccOptions } from './control-options.js';
 import type { Founding } from './founding.js';
 import type { MemberTable } from './member-table.js';
-import type { Hearsay } from './participant.js';
+import type { PeerReports } from './participant.js';
 
 /** Of a node that has no place yet. */
 const NO_ROLE: SoftState = { leader: 0, role: 'follower' };
 
-export interface ViewPublisherParts {
+export interface ViewPublisherDeps {
   readonly identity: ClusterIdentity;
   readonly state: ClusterState;
   readonly founders: readonly Founder[];
@@ -28,20 +28,20 @@ export interface ViewPublisherParts {
 }
 
 export class ViewPublisher {
-  private readonly parts: ViewPublisherParts;
-  private told: ClusterView | undefined;
+  private readonly deps: ViewPublisherDeps;
+  private published: ClusterView | undefined;
 
-  constructor(parts: ViewPublisherParts) {
-    this.parts = parts;
+  constructor(deps: ViewPublisherDeps) {
+    this.deps = deps;
   }
 
   /**
    * @param status of this moment, so that role and term belong together; undefined while the node has no place
-   * @param hearsay undefined while the node has no place
+   * @param peerReports undefined while the node has no place
    * @param founding while the node looks for its place
    */
-  tell(status: NodeStatus | undefined, hearsay: Hearsay | undefined, founding: Founding | undefined): void {
-    const { identity, state, founders, ecc } = this.parts;
+  tell(status: NodeStatus | undefined, peerReports: PeerReports | undefined, founding: Founding | undefined): void {
+    const { identity, state, founders, ecc } = this.deps;
     const view = buildView({
       speaker: identity.speaker(),
       softState: status?.softState ?? NO_ROLE,
@@ -49,19 +49,19 @@ export class ViewPublisher {
       confState: state.confState,
       members: state.members,
       founders,
-      connected: this.parts.connected(),
-      hearsay,
+      connected: this.deps.connected(),
+      peerReports,
       founding,
       ecc,
     });
-    if (this.told !== undefined && sameView(view, this.told)) return;
-    this.told = view;
-    this.parts.emit(view);
+    if (this.published !== undefined && sameView(view, this.published)) return;
+    this.published = view;
+    this.deps.emit(view);
   }
 }
 
-interface ViewParts {
-  readonly speaker: Speaker;
+interface ViewDeps {
+  readonly speaker: NodeIdentity;
   readonly softState: SoftState;
   readonly term: number;
   readonly confState: ConfState;
@@ -69,7 +69,7 @@ interface ViewParts {
   readonly founders: readonly Founder[];
   readonly connected: ReadonlyMap<number, string>;
   /** Undefined while the node has no place. */
-  readonly hearsay: Hearsay | undefined;
+  readonly peerReports: PeerReports | undefined;
   /** While the node has no place. */
   readonly founding: Founding | undefined;
   /** In ecc mode. */
@@ -77,50 +77,50 @@ interface ViewParts {
 }
 
 /** Puts together what the control actor knows into the ClusterView that it tells the main thread. */
-export function buildView(parts: ViewParts): ClusterView {
-  const { speaker, softState, confState, members, founding } = parts;
+export function buildView(deps: ViewDeps): ClusterView {
+  const { speaker, softState, confState, members, founding } = deps;
   const common = {
     nodeId: speaker.nodeId,
     raftId: speaker.raftId,
     clusterId: members.clusterId,
-    role: roleOf(parts),
-    term: parts.term,
+    role: roleOf(deps),
+    term: deps.term,
     leader: softState.leader,
     members: members.list,
     voters: confState.voters,
     clusterVersion: members.version,
     keyEvents: members.keyEvents,
     persist: members.persist,
-    ...(parts.hearsay ?? { heldBackBy: [], redisClusterAddresses: [] }),
+    ...(deps.peerReports ?? { heldBackBy: [], redisClusterAddresses: [] }),
   };
   if (founding !== undefined) {
-    const names = parts.founders.map((founder) => founder.nodeId);
+    const names = deps.founders.map((founder) => founder.nodeId);
     const missing = names.filter((name) => !founding.present.includes(name));
     return {
       ...common,
       size: names.length,
-      needed: neededOf(names.length, parts.ecc),
+      needed: neededOf(names.length, deps.ecc),
       up: names.length - missing.length,
       missing,
     };
   }
-  return { ...common, ...scarcest(parts) };
+  return { ...common, ...scarcest(deps) };
 }
 
 type Presence = Pick<ClusterView, 'size' | 'needed' | 'up' | 'missing'>;
 
 /** Of the voters a majority has to be up, and in ecc mode k of all nodes: that of which fewer may fail, or all nodes. */
-function scarcest(parts: ViewParts): Presence {
-  const { confState, ecc } = parts;
-  const votes = presenceOf(confState.voters, majorityOf(confState.voters.length), parts);
+function scarcest(deps: ViewDeps): Presence {
+  const { confState, ecc } = deps;
+  const votes = presenceOf(confState.voters, majorityOf(confState.voters.length), deps);
   if (ecc === undefined) return votes;
-  const nodes = presenceOf([...confState.voters, ...confState.learners], ecc.k, parts);
+  const nodes = presenceOf([...confState.voters, ...confState.learners], ecc.k, deps);
   return nodes.up - nodes.needed <= votes.up - votes.needed ? nodes : votes;
 }
 
 /** @param raftIds of a node that has lost its disk there may be two, one of which is up */
-function presenceOf(raftIds: readonly number[], needed: number, parts: ViewParts): Presence {
-  const { speaker, connected, members, founders } = parts;
+function presenceOf(raftIds: readonly number[], needed: number, deps: ViewDeps): Presence {
+  const { speaker, connected, members, founders } = deps;
   const nameOf = (raftId: number): string => members.byRaftId(raftId)?.nodeId ?? founderName(founders, raftId);
   const isUp = (raftId: number): boolean => raftId === speaker.raftId || connected.has(raftId);
   const names = new Set(raftIds.map(nameOf));
@@ -133,7 +133,7 @@ function neededOf(voters: number, ecc: EccOptions | undefined): number {
   return Math.max(majorityOf(voters), ecc?.k ?? 0);
 }
 
-function roleOf({ speaker, softState, confState, founding, members }: ViewParts): NodeRole {
+function roleOf({ speaker, softState, confState, founding, members }: ViewDeps): NodeRole {
   if (founding !== undefined) return founding.joining ? 'joining' : 'starting';
   const { raftId } = speaker;
   if (confState.voters.includes(raftId) || confState.votersOutgoing.includes(raftId)) return softState.role;

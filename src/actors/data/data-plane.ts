@@ -16,7 +16,7 @@ export interface DataPlane {
   /** @param request valid (store/requests.ts). @param forwarded it comes from another node, so it is answered here or not at all. */
   ask(request: KvRequest, timeoutMs: number, forwarded: boolean, caller: Caller): void;
   /** The answer to a valid read that waits for nothing; undefined: it has to be asked. In raft mode all have. */
-  readAtOnce?(request: GetRequest): GetReply | undefined;
+  tryFastGet?(request: GetRequest): GetReply | undefined;
   /** Of a key that has been read at once in this step: how a near cache is promised that it stays so. */
   holdable?(key: Uint8Array): Holdable | undefined;
   /** Of a key that is changing here: calls `then` in a later step, when that is over or cannot be known any more. False: it is no such key. */

@@ -15,7 +15,7 @@ import {
 import type { Scheduler } from '../runtime/scheduler.js';
 import type { PendingRequest } from './pending-request.js';
 
-interface UnderWay {
+interface InProgress {
   readonly pending: PendingRequest;
   readonly keys: ReadonlySet<string>;
   readonly script: LongScript;
@@ -35,26 +35,26 @@ export function tooManyChanges(count: number): DcacheError | undefined {
 }
 
 export class LongScripts {
-  private readonly scheduler: Pick<Scheduler, 'nextTurn'>;
+  private readonly scheduler: Pick<Scheduler, 'nextIteration'>;
   private readonly onProgress: () => void;
-  private current: UnderWay | undefined;
+  private current: InProgress | undefined;
 
   /** @param onProgress whoever was told to wait may ask again */
-  constructor(scheduler: Pick<Scheduler, 'nextTurn'>, onProgress: () => void) {
+  constructor(scheduler: Pick<Scheduler, 'nextIteration'>, onProgress: () => void) {
     this.scheduler = scheduler;
     this.onProgress = onProgress;
   }
 
   /** Whether one has run to its end, and waits for `take`. */
   get isReady(): boolean {
-    return this.underWay?.outcome !== undefined;
+    return this.inProgress?.outcome !== undefined;
   }
 
   /** Whether a script has to wait for the one that is under way. */
   holdsUp(request: ScriptedTransaction): boolean {
-    const { underWay } = this;
-    if (underWay === undefined || underWay.pending.request === request) return false;
-    return isLongScript(request) || request.requests.some(({ key }) => underWay.keys.has(toLatin1(key)));
+    const { inProgress } = this;
+    if (inProgress === undefined || inProgress.pending.request === request) return false;
+    return isLongScript(request) || request.requests.some(({ key }) => inProgress.keys.has(toLatin1(key)));
   }
 
   /**
@@ -68,7 +68,7 @@ export class LongScripts {
     clockOffsetMs: number,
     begin: () => LongScript,
   ): (ScriptAnswer & ReturnType<LongScript['effects']>) | undefined {
-    if (this.underWay?.script.isOvertaken === true) this.drop();
+    if (this.inProgress?.script.isOvertaken === true) this.drop();
     if (this.current?.clockOffsetMs !== clockOffsetMs) this.drop();
     if (this.current === undefined) {
       const keys = new Set(request.requests.map(({ key }) => toLatin1(key)));
@@ -78,7 +78,7 @@ export class LongScripts {
     const { outcome, script } = this.current;
     if (outcome === undefined) return undefined;
     this.drop();
-    this.scheduler.nextTurn(this.onProgress);
+    this.scheduler.nextIteration(this.onProgress);
     if (outcome instanceof KeyNeeded) throw outcome;
     return { ...outcome, ...(outcome.isStopped ? { unchanged: [], requests: [] } : script.effects()) };
   }
@@ -89,14 +89,14 @@ export class LongScripts {
     this.current = undefined;
   }
 
-  private get underWay(): UnderWay | undefined {
+  private get inProgress(): InProgress | undefined {
     if (this.current?.pending.settled === true) this.drop();
     return this.current;
   }
 
-  private stepLater(own: UnderWay): void {
-    this.scheduler.nextTurn(() => {
-      if (this.underWay !== own || own.script.isOvertaken) return this.onProgress();
+  private stepLater(own: InProgress): void {
+    this.scheduler.nextIteration(() => {
+      if (this.inProgress !== own || own.script.isOvertaken) return this.onProgress();
       try {
         own.outcome = own.script.step();
       } catch (error) {
@@ -104,7 +104,7 @@ export class LongScripts {
         own.outcome = error;
       }
       if (own.outcome === undefined) this.stepLater(own);
-      else this.scheduler.nextTurn(this.onProgress);
+      else this.scheduler.nextIteration(this.onProgress);
     });
   }
 }

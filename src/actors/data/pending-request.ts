@@ -4,13 +4,13 @@
  *
  * It is settled once. What has to be tried anew after that is another request, which answers this one (`sequel`).
  */
-import { Bag } from '../../base/bag.js';
+import { IndexedSet } from '../../base/bag.js';
 import { DcacheError } from '../../base/errors.js';
 import type { NodeId } from '../../base/ids.js';
 import { LIMITS } from '../../base/limits.js';
 import type { KvAnswer } from '../../service/ask.js';
 import { type Caller, type KvReply, type KvRequest, releaseReply, requestBytes } from '../../store/requests.js';
-import { NO_RECALLS } from '../../store/watch/recalls.js';
+import { NO_INVALIDATIONS } from '../../store/watch/recalls.js';
 import type { Scheduler } from '../runtime/scheduler.js';
 
 /** Hears of an outcome before the door does. */
@@ -56,7 +56,7 @@ export abstract class PendingRequest<Request extends KvRequest = KvRequest> impl
   /** On the scheduler's clock. */
   deadlineMs = 0;
   /** Whether the request may have had an effect: from here on a failure means "unknown" for a write. */
-  exposed = false;
+  mayHaveApplied = false;
   /** The node that it is forwarded to; empty: none. */
   askedOf: NodeId | '' = '';
 
@@ -67,7 +67,7 @@ export abstract class PendingRequest<Request extends KvRequest = KvRequest> impl
   /** Whether it has put something into the log itself. */
   hasCommand = false;
   /** Of copies that are older than what it has looked at (I30). */
-  recalls = NO_RECALLS;
+  recalls = NO_INVALIDATIONS;
 
   protected abstract answered(answer: KvAnswer): void;
   protected abstract refused(error: DcacheError): void;
@@ -84,7 +84,7 @@ export abstract class PendingRequest<Request extends KvRequest = KvRequest> impl
     if (this.settled) return;
     this.settled = true;
     this.among?.onSettled(this);
-    this.tellFailure(error);
+    this.replyWithFailure(error);
   }
 
   onPlaced(): void {
@@ -106,18 +106,18 @@ export abstract class PendingRequest<Request extends KvRequest = KvRequest> impl
   sequel(): Caller {
     return {
       onReply: (reply) => this.tell(reply),
-      onFailure: (error) => this.tellFailure(error),
+      onFailure: (error) => this.replyWithFailure(error),
       onPlaced: () => this.onPlaced(),
     };
   }
 
   private tell(reply: KvReply): void {
-    if (reply.type === 'rejected') return this.tellFailure(new DcacheError(reply.code, reply.message));
+    if (reply.type === 'rejected') return this.replyWithFailure(new DcacheError(reply.code, reply.message));
     this.counting?.onReply(this, reply);
     this.answered(reply);
   }
 
-  private tellFailure(error: DcacheError): void {
+  private replyWithFailure(error: DcacheError): void {
     if (this.counting?.onFailure(this, error) !== false) this.refused(error);
   }
 }
@@ -158,7 +158,7 @@ export function pendingOf<Request extends KvRequest>(
 
 const SWEEP_MS = 20;
 
-export interface PendingRequestsParts {
+export interface PendingRequestsDeps {
   /** What to tell a request whose time has run out. */
   deadlineError(pending: PendingRequest): DcacheError;
   /** The node that was asked does not answer it. */
@@ -168,16 +168,16 @@ export interface PendingRequestsParts {
 /** Client requests under way on this node: bounded in number and bytes, each settled exactly once, none for longer than its deadline. */
 export class PendingRequests implements Among {
   private readonly scheduler: Scheduler;
-  private readonly open = new Bag<PendingRequest>();
+  private readonly open = new IndexedSet<PendingRequest>();
   private openBytes = 0;
   private acceptedTotal = 0;
-  private readonly parts: PendingRequestsParts;
+  private readonly deps: PendingRequestsDeps;
   private sweeping = false;
   private onEmpty: (() => void) | undefined;
 
-  constructor(scheduler: Scheduler, parts: PendingRequestsParts) {
+  constructor(scheduler: Scheduler, deps: PendingRequestsDeps) {
     this.scheduler = scheduler;
-    this.parts = parts;
+    this.deps = deps;
   }
 
   /** Borrowed, as of a Bag. */
@@ -207,9 +207,9 @@ export class PendingRequests implements Among {
   ): PendingRequest<Request> | undefined {
     const bytes = requestBytes(request);
     if (this.open.size >= LIMITS.maxRequestsInFlight || this.openBytes + bytes > LIMITS.maxRequestBytesInFlight) {
-      const underWay = `this node works on ${this.open.size} requests of ${this.openBytes} bytes`;
+      const inProgress = `this node works on ${this.open.size} requests of ${this.openBytes} bytes`;
       const limits = `its limits are ${LIMITS.maxRequestsInFlight} and ${LIMITS.maxRequestBytesInFlight}`;
-      caller.onFailure(new DcacheError('OVERLOADED', `${underWay}, ${limits}; send again a little later`));
+      caller.onFailure(new DcacheError('OVERLOADED', `${inProgress}, ${limits}; send again a little later`));
       return undefined;
     }
     const pending = pendingOf(request, caller);
@@ -237,7 +237,7 @@ export class PendingRequests implements Among {
   }
 
   onForwardFailed(pending: PendingRequest, failure: DcacheError): void {
-    this.parts.onForwardFailed(pending, failure);
+    this.deps.onForwardFailed(pending, failure);
   }
 
   onSettled(settled: PendingRequest): void {
@@ -264,7 +264,7 @@ export class PendingRequests implements Among {
       this.sweeping = false;
       const now = this.scheduler.nowMs();
       const late = this.open.all.filter(({ deadlineMs }) => deadlineMs <= now);
-      for (const pending of late) pending.failed(this.parts.deadlineError(pending));
+      for (const pending of late) pending.failed(this.deps.deadlineError(pending));
       if (this.open.size > 0 && !this.sweeping) this.sweepLater();
     });
   }

@@ -5,11 +5,11 @@ export interface PieceSizes {
   /** A value above this goes in pieces. */
   readonly largeValueBytes: number;
   readonly pieceBytes: number;
-  readonly maxUnderWayBytes: number;
+  readonly maxInFlightBytes: number;
 }
 
 export const PIECE_SIZES: PieceSizes = {
   largeValueBytes: LIMITS.largeValueBytes,
   pieceBytes: LIMITS.valuePieceBytes,
-  maxUnderWayBytes: LIMITS.maxPieceBytesUnderWay,
+  maxInFlightBytes: LIMITS.maxPieceBytesUnderWay,
 };

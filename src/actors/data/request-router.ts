@@ -15,13 +15,13 @@ export interface Forwarder {
   prepare?(clientAddress: string): void;
 }
 
-export interface RequestRouterParts {
+export interface RequestRouterDeps {
   readonly forwarder: Forwarder;
   readonly scheduler: Scheduler;
 }
 
-export abstract class RequestRouter<Parts extends RequestRouterParts> {
-  protected readonly parts: Parts;
+export abstract class RequestRouter<Parts extends RequestRouterDeps> {
+  protected readonly deps: Parts;
   protected readonly pending: PendingRequests;
   protected view: ClusterView | undefined;
   /** What keeps this node from taking part, if something does. */
@@ -33,9 +33,9 @@ export abstract class RequestRouter<Parts extends RequestRouterParts> {
   private parked: PendingRequest[] = [];
 
   /** @param longestWaitMs of a request that was refused elsewhere, before it looks again */
-  constructor(parts: Parts, longestWaitMs: number) {
-    this.parts = parts;
-    this.pending = new PendingRequests(parts.scheduler, {
+  constructor(deps: Parts, longestWaitMs: number) {
+    this.deps = deps;
+    this.pending = new PendingRequests(deps.scheduler, {
       deadlineError: (pending) => this.deadlineError(pending),
       onForwardFailed: (pending, failure) => this.onForwardFailed(pending, failure),
     });
@@ -81,7 +81,7 @@ export abstract class RequestRouter<Parts extends RequestRouterParts> {
   stop(): void {
     this.draining = true;
     this.pending.failAll((pending) =>
-      pending.exposed && isWrite(pending.request)
+      pending.mayHaveApplied && isWrite(pending.request)
         ? new DcacheError('OUTCOME_UNKNOWN', 'this node stopped while the write was under way')
         : stopping(),
     );
@@ -106,16 +106,16 @@ export abstract class RequestRouter<Parts extends RequestRouterParts> {
 
   /** Asks another node, whose answer is the request's. */
   protected forward(pending: PendingRequest, address: string): void {
-    pending.exposed = true;
-    const timeoutMs = Math.max(1, Math.floor(pending.deadlineMs - this.parts.scheduler.nowMs()));
-    this.parts.forwarder.forward(address, pending.request, timeoutMs, pending);
+    pending.mayHaveApplied = true;
+    const timeoutMs = Math.max(1, Math.floor(pending.deadlineMs - this.deps.scheduler.nowMs()));
+    this.deps.forwarder.forward(address, pending.request, timeoutMs, pending);
   }
 
   /** Another node has not done it: what it knows or this one is older than the truth, and has a moment to change. */
   protected routeAgain(pending: PendingRequest): void {
-    pending.exposed = false;
+    pending.mayHaveApplied = false;
     pending.askedOf = '';
-    this.parts.scheduler.after(this.backoff.waitMs(pending), () => {
+    this.deps.scheduler.after(this.backoff.waitMs(pending), () => {
       if (!pending.settled) this.route(pending);
     });
   }
@@ -126,12 +126,12 @@ export abstract class RequestRouter<Parts extends RequestRouterParts> {
     return parked;
   }
 
-  private deadlineError({ request, exposed, timeoutMs }: PendingRequest): DcacheError {
-    const unserved = exposed || this.notServing === undefined ? undefined : this.unserved;
+  private deadlineError({ request, mayHaveApplied, timeoutMs }: PendingRequest): DcacheError {
+    const unserved = mayHaveApplied || this.notServing === undefined ? undefined : this.unserved;
     if (unserved !== undefined) return unserved;
     const waited = `no answer within ${timeoutMs} ms`;
     if (!isWrite(request)) return new DcacheError('DEADLINE_EXCEEDED', `${waited}; nothing was changed, read again`);
-    if (!exposed) return new DcacheError('NO_LEADER', `${waited}; the write is definitely not done`);
+    if (!mayHaveApplied) return new DcacheError('NO_LEADER', `${waited}; the write is definitely not done`);
     const told = `${waited}; the write may or may not be done: read the key to find out`;
     return new DcacheError('DEADLINE_EXCEEDED', told);
   }

@@ -31,19 +31,20 @@ export function reportOf(
 
 export class Reporter {
   private readonly tell: (report: DataReport) => void;
-  private told: DataReport | undefined;
-  private toldAtMs = -Infinity;
+  private published: DataReport | undefined;
+  private reportedAtMs = -Infinity;
 
   constructor(tell: (report: DataReport) => void) {
     this.tell = tell;
   }
 
   onReport(report: DataReport, nowMs: number): void {
-    const { told } = this;
-    const isUrgent = told === undefined || told.mapIndex !== report.mapIndex || !sameRequests(told, report);
-    if (!isUrgent && nowMs - this.toldAtMs < (sameNumbers(told, report) ? SAME_REPORT_MS : REPORT_MS)) return;
-    this.told = report;
-    this.toldAtMs = nowMs;
+    const { published } = this;
+    const isUrgent =
+      published === undefined || published.mapIndex !== report.mapIndex || !sameRequests(published, report);
+    if (!isUrgent && nowMs - this.reportedAtMs < (sameNumbers(published, report) ? SAME_REPORT_MS : REPORT_MS)) return;
+    this.published = report;
+    this.reportedAtMs = nowMs;
     this.tell(report);
   }
 }

@@ -16,17 +16,17 @@ import { NONE_MARKED, sumOfCounts } from '../../store/databases.js';
 import { isWrite, type KvReply, type KvRequest, type ScanEntry } from '../../store/requests.js';
 import type { ScanReply, ScanRequest } from '../../store/scan-page.js';
 import type { PendingRequest } from '../data/pending-request.js';
-import { lacksNodes, noLeaderError, RequestRouter, type RequestRouterParts } from '../data/request-router.js';
-import type { Troubles } from './troubles.js';
+import { lacksNodes, noLeaderError, RequestRouter, type RequestRouterDeps } from '../data/request-router.js';
+import type { UnavailableGroups } from './troubles.js';
 
 /** Longest wait of a request that was refused elsewhere. */
 const LOOK_AGAIN_MS = 20;
 /** Codes of another node that say nothing is done and another node, or this one a little later, may do it. */
 const ELSEWHERE: readonly ErrorCode[] = ['WRONG_NODE', 'NO_LEADER', 'UNREACHABLE', 'SHUTTING_DOWN'];
 
-export interface EccRouterParts extends RequestRouterParts {
+export interface EccRouterDeps extends RequestRouterDeps {
   readonly self: NodeId;
-  readonly troubles: Troubles;
+  readonly troubles: UnavailableGroups;
   /** Answers a request for that partition. False while this node is not its primary, nor is becoming it. */
   serve(name: PartitionName, pending: PendingRequest): boolean;
 }
@@ -40,15 +40,15 @@ interface Route {
   readonly address: string;
 }
 
-export class EccRouter extends RequestRouter<EccRouterParts> {
+export class EccRouter extends RequestRouter<EccRouterDeps> {
   /** Too few nodes are up, or too few members of some group. Only read by others: it is decided when it changes. */
   isHindered = false;
   private map: ClusterMap = EMPTY_MAP;
   /** By number of the partition. Empty until there are groups. */
   private routes: readonly Route[] = [];
 
-  constructor(parts: EccRouterParts) {
-    super(parts, LOOK_AGAIN_MS);
+  constructor(deps: EccRouterDeps) {
+    super(deps, LOOK_AGAIN_MS);
   }
 
   /** Requests that were ever taken in. */
@@ -62,7 +62,7 @@ export class EccRouter extends RequestRouter<EccRouterParts> {
     if (this.outOfService !== undefined) return this.outOfService;
     const { map, view, hindrance: obstacle } = this;
     if (view === undefined) return 'the node is starting';
-    const trouble = this.shortage ?? this.parts.troubles.worst;
+    const trouble = this.shortage ?? this.deps.troubles.worst;
     if (obstacle === undefined && trouble !== undefined) return trouble.message;
     const orphan = this.routes.find(({ primary }) => primary === undefined)?.name;
     const serves = obstacle === undefined && this.shortage === undefined && map.groups.length > 0;
@@ -88,7 +88,7 @@ export class EccRouter extends RequestRouter<EccRouterParts> {
   onView(view: ClusterView): void {
     this.view = view;
     this.planRoutes();
-    this.onTroubles();
+    this.onUnavailableGroups();
   }
 
   onObstacle(message: string | undefined): void {
@@ -96,8 +96,8 @@ export class EccRouter extends RequestRouter<EccRouterParts> {
   }
 
   /** Too few members of other groups are up than before. */
-  onTroubles(): void {
-    this.isHindered = this.shortage !== undefined || this.parts.troubles.isAnyTold;
+  onUnavailableGroups(): void {
+    this.isHindered = this.shortage !== undefined || this.deps.troubles.isAnyTold;
     this.unpark();
   }
 
@@ -108,7 +108,7 @@ export class EccRouter extends RequestRouter<EccRouterParts> {
 
   /** These nodes are about to lead what this one is asked for. */
   prepareFor(nodeIds: ReadonlySet<NodeId>): void {
-    const { self, forwarder } = this.parts;
+    const { self, forwarder } = this.deps;
     for (const { nodeId, clientAddress } of this.view?.members ?? []) {
       if (nodeId !== self && nodeIds.has(nodeId) && clientAddress !== '') forwarder.prepare?.(clientAddress);
     }
@@ -152,7 +152,7 @@ export class EccRouter extends RequestRouter<EccRouterParts> {
     const { request } = pending;
     const { length: partitions } = this.routes;
     const ask = (part: KvRequest): Promise<KvReply> => {
-      const timeoutMs = Math.max(1, pending.deadlineMs - this.parts.scheduler.nowMs());
+      const timeoutMs = Math.max(1, pending.deadlineMs - this.deps.scheduler.nowMs());
       return new Promise((onReply, onFailure) => {
         const asked = this.pending.accept(part, timeoutMs, false, { onReply, onFailure });
         if (asked !== undefined) this.route(asked);
@@ -162,7 +162,7 @@ export class EccRouter extends RequestRouter<EccRouterParts> {
       if (request.type === 'count') pending.done(await countAll(partitions, ask));
       else if (request.type === 'scan') pending.done(await scanAll(partitions, request, ask));
       else if (request.type === 'flush') {
-        pending.exposed = true;
+        pending.mayHaveApplied = true;
         pending.done(await flushAll(partitions, request, ask));
       }
     } catch (error) {
@@ -173,11 +173,11 @@ export class EccRouter extends RequestRouter<EccRouterParts> {
   /** Takes the request to whoever leads the partition. */
   private take(pending: PendingRequest, route: Route): void {
     const { name, primary, address } = route;
-    const trouble = this.isHindered ? this.parts.troubles.withoutPrimary(name) : undefined;
+    const trouble = this.isHindered ? this.deps.troubles.withoutPrimary(name) : undefined;
     if (trouble !== undefined) return pending.failed(this.shortage ?? trouble);
     if (primary === undefined) return this.park(pending);
-    if (primary === this.parts.self) {
-      if (!this.parts.serve(name, pending)) this.park(pending);
+    if (primary === this.deps.self) {
+      if (!this.deps.serve(name, pending)) this.park(pending);
       return;
     }
     if (pending.forwarded) {

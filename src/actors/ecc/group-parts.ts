@@ -17,10 +17,10 @@ import type { RebuildScheduler } from '../recovery/rebuild-scheduler.js';
 import type { ReplicaSpec } from './replica.js';
 import type { RebuildPool } from '../recovery/segment-solver.js';
 import type { ShardBuffers } from '../recovery/shard-buffers.js';
-import type { Troubles } from './troubles.js';
+import type { UnavailableGroups } from './troubles.js';
 
 /** What the node gives them. */
-export interface NodeParts {
+export interface NodeDeps {
   readonly spec: ReplicaSpec;
   readonly pool: RebuildPool;
   readonly links: Pick<DataLinks, 'send'>;
@@ -51,7 +51,7 @@ export interface NodeParts {
   /** Whether `shortage`, `troubles` or `diskTrouble` may have something to say. */
   readonly isHindered: () => boolean;
   shortage(): DcacheError | undefined;
-  readonly troubles: Troubles;
+  readonly troubles: UnavailableGroups;
   giveBack(pending: PendingRequest): void;
   /** Why nothing can be written now, while the journal waits for a disk that has failed. */
   diskTrouble(): DcacheError | undefined;
@@ -62,7 +62,7 @@ export interface NodeParts {
 }
 
 /** What LocalGroups adds for each of its groups. */
-export interface GroupParts extends NodeParts {
+export interface GroupDeps extends NodeDeps {
   readonly buffers: ShardBuffers;
   /** For upkeep, which may wait. */
   readonly slices: Slices;

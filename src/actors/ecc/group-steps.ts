@@ -12,9 +12,9 @@ interface SteppingGroup {
   readonly replica: { readonly waitsToCommit: boolean };
 }
 
-export interface GroupStepsParts {
+export interface GroupStepsDeps {
   readonly scheduler: Scheduler;
-  readonly reclaim: Pick<MemoryReclaim, 'isUnderWay' | 'step'>;
+  readonly reclaim: Pick<MemoryReclaim, 'isInProgress' | 'step'>;
   /** A partition has, or has lost, its service here. */
   onRoles(): void;
   /** The Raft leader has to act: a group has been let go of as planned, or a commit waits for it. */
@@ -23,17 +23,17 @@ export interface GroupStepsParts {
 
 export class GroupSteps {
   stopped = false;
-  readonly parts: GroupStepsParts;
+  readonly deps: GroupStepsDeps;
   private due: SteppingGroup[] = [];
 
-  constructor(parts: GroupStepsParts) {
-    this.parts = parts;
+  constructor(deps: GroupStepsDeps) {
+    this.deps = deps;
   }
 
   later(group: SteppingGroup): void {
     if (group.isDue) return;
     group.isDue = true;
-    if (this.due.push(group) === 1) this.parts.scheduler.whenGathered(this.stepDue);
+    if (this.due.push(group) === 1) this.deps.scheduler.whenGathered(this.stepDue);
   }
 
   forget(left: SteppingGroup): void {
@@ -43,7 +43,7 @@ export class GroupSteps {
   /** What that leads to here is for the next turn. */
   now(groups: readonly SteppingGroup[]): void {
     if (this.stopped) return;
-    const { scheduler, reclaim } = this.parts;
+    const { scheduler, reclaim } = this.deps;
     const nowMs = scheduler.nowMs();
     let rolesChanged = false;
     let isReportDue = false;
@@ -51,9 +51,9 @@ export class GroupSteps {
       if (group.step(nowMs)) rolesChanged = true;
       if (group.handOver.step(nowMs) || group.replica.waitsToCommit) isReportDue = true;
     }
-    if (rolesChanged) this.parts.onRoles();
-    if (isReportDue) this.parts.onReportDue();
-    if (reclaim.isUnderWay) reclaim.step();
+    if (rolesChanged) this.deps.onRoles();
+    if (isReportDue) this.deps.onReportDue();
+    if (reclaim.isInProgress) reclaim.step();
   }
 
   private readonly stepDue = (): void => {

@@ -12,7 +12,7 @@ import type { Replica } from './replica.js';
 /** Several round trips between nodes that are busy. */
 const PATIENCE_MS = 500;
 
-interface HandOverParts {
+interface HandOverDeps {
   readonly group: number;
   readonly replica: Pick<Replica, 'epoch' | 'letGo'>;
   readonly logger: Logger;
@@ -23,14 +23,14 @@ interface HandOverParts {
 }
 
 export class HandOver {
-  private readonly parts: HandOverParts;
+  private readonly deps: HandOverDeps;
   /** Epoch in which the group is being handed over; 0: it is not. */
   private epoch = 0;
   private sinceMs = 0;
   private hasLetGo = false;
 
-  constructor(parts: HandOverParts) {
-    this.parts = parts;
+  constructor(deps: HandOverDeps) {
+    this.deps = deps;
   }
 
   /** Else `step` has nothing to do. */
@@ -39,26 +39,26 @@ export class HandOver {
   }
 
   begin(epoch: number, nowMs: number): void {
-    const isOfAnotherEpoch = epoch !== this.parts.replica.epoch;
+    const isOfAnotherEpoch = epoch !== this.deps.replica.epoch;
     if (isOfAnotherEpoch) return;
     const hasBegun = epoch === this.epoch;
     if (hasBegun) return;
     this.epoch = epoch;
     this.sinceMs = nowMs;
     this.hasLetGo = false;
-    for (const service of this.parts.services()) service.drain();
+    for (const service of this.deps.services()) service.drain();
   }
 
   /** To be called when something is committed, when the map has changed, and every few milliseconds. @returns whether it has let go now. */
   step(nowMs: number): boolean {
     if (!this.isAskedFor) return false;
-    const { group, replica, logger } = this.parts;
+    const { group, replica, logger } = this.deps;
     const { epoch } = this;
     const drainMs = Math.round(nowMs - this.sinceMs);
     const isOver = replica.epoch !== this.epoch;
     if (isOver) return this.end();
     if (this.hasLetGo) return false;
-    if (this.parts.isStuck?.() === true || [...this.parts.services()].every(({ isDrained }) => isDrained)) {
+    if (this.deps.isStuck?.() === true || [...this.deps.services()].every(({ isDrained }) => isDrained)) {
       this.hasLetGo = true;
       replica.letGo(epoch);
       logger.info({ group, epoch, drainMs }, 'let go of a group as planned');
@@ -74,7 +74,7 @@ export class HandOver {
 
   private end(): false {
     this.epoch = 0;
-    for (const service of this.parts.services()) service.resume();
+    for (const service of this.deps.services()) service.resume();
     return false;
   }
 }

@@ -4,23 +4,29 @@
  */
 import type { ClusterId } from '../../base/ids.js';
 import { type ClusterMap, type GroupMember, inSyncMember } from '../../cluster/cluster-map.js';
-import type { SavedLife } from '../../cluster/heartbeat.js';
-import { discard, fitsPlace, type GroupImage, hasBegunAnew, isUndecided } from '../../replication/group-image.js';
+import type { SavedIncarnation } from '../../cluster/heartbeat.js';
+import {
+  discard,
+  fitsPosition,
+  type GroupImage,
+  hasRestartedEmpty,
+  isUndecided,
+} from '../../replication/group-image.js';
 import type { ReadImage } from '../../replication/image-codec.js';
 import { SlabPool } from '../../store/slab-pool.js';
 
-export interface InheritanceListener {
+export interface RestoredImagesListener {
   /** The cluster has no further use for the image file of that group. */
   onSpent(group: number): void;
   /** A copy that this node has read is not used, and no other node is known to have what it holds. */
   onIrreplaceable(reason: string): void;
 }
 
-export class Inheritance {
+export class RestoredImages {
   /** Of the node: images are read into it, and stay where they are. */
   readonly pool: SlabPool;
   private readonly self: GroupMember;
-  private readonly listener: InheritanceListener | undefined;
+  private readonly listener: RestoredImagesListener | undefined;
   /** By group. */
   private readonly images = new Map<number, ReadImage>();
   /** The groups of which this node found a file that it has not resumed from, with their loss generation when it was written. */
@@ -28,7 +34,7 @@ export class Inheritance {
 
   private hasUnreadFiles = false;
 
-  constructor(self: GroupMember, listener?: InheritanceListener, pool = new SlabPool()) {
+  constructor(self: GroupMember, listener?: RestoredImagesListener, pool = new SlabPool()) {
     this.pool = pool;
     this.self = self;
     this.listener = listener;
@@ -54,7 +60,7 @@ export class Inheritance {
   }
 
   /** That this process could go on with. */
-  get lives(): readonly SavedLife[] {
+  get lives(): readonly SavedIncarnation[] {
     return [...this.images.values()].flatMap(({ group, lives, journal, partitions }) => {
       const logs = partitions.map(({ position, appliedIndex, appliedEpoch, entries }) => {
         const { index: lastIndex = appliedIndex, epoch: lastEpoch = appliedEpoch } = entries.at(-1) ?? {};
@@ -88,8 +94,8 @@ export class Inheritance {
       if (group !== undefined && isUndecided(image, group, mapIndex, self)) continue;
       this.images.delete(id);
       if (group === undefined) listener?.onIrreplaceable('they belong to another cluster or node');
-      else if (hasBegunAnew(image, group)) listener?.onIrreplaceable(`group ${id} has started empty without them`);
-      const fits = group !== undefined && fitsPlace(image, group);
+      else if (hasRestartedEmpty(image, group)) listener?.onIrreplaceable(`group ${id} has started empty without them`);
+      const fits = group !== undefined && fitsPosition(image, group);
       if (fits) useful.set(id, image);
       else discard(image, this.pool);
       const isResumed = fits && inSyncMember(group, self.nodeId)?.incarnation === self.incarnation;

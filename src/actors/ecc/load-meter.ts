@@ -2,14 +2,14 @@
  * What each place costs this node, for whoever spreads places over nodes (cluster/move-plan.ts): the memory that it takes, and its share of the
  * node's processor time, by the requests that were answered there.
  */
-import type { PlaceLoad } from '../../cluster/heartbeat.js';
+import type { PositionLoad } from '../../cluster/heartbeat.js';
 
 const SAMPLE_MS = 1_000;
 /** What was busy for less than that should not have places moved. */
 const AVERAGE_MS = 600_000;
 
 /** A group that this node has a place in. */
-export interface MeteredPlace {
+export interface MeteredPosition {
   readonly group: number;
   readonly bytes: number;
   /** Answered there so far; begins anew with every time of leading. */
@@ -27,19 +27,19 @@ export class LoadMeter {
   private known: ReadonlyMap<number, Known> = new Map();
   private sampledAtMs = -Infinity;
   private processorBefore = 0;
-  private latest: readonly PlaceLoad[] = [];
+  private latest: readonly PositionLoad[] = [];
 
   /** @param processorMs that this process has taken so far */
   constructor(processorMs: () => number) {
     this.processorMs = processorMs;
   }
 
-  get loads(): readonly PlaceLoad[] {
+  get loads(): readonly PositionLoad[] {
     return this.latest;
   }
 
   /** To be called often; looks at the places now and then. */
-  look(nowMs: number, places: () => readonly MeteredPlace[]): void {
+  look(nowMs: number, places: () => readonly MeteredPosition[]): void {
     const passedMs = nowMs - this.sampledAtMs;
     if (passedMs < SAMPLE_MS) return;
     const processorMs = this.processorMs();
@@ -68,7 +68,7 @@ export class LoadMeter {
   }
 }
 
-function answeredSince(known: Known | undefined, { requests }: MeteredPlace): number {
+function answeredSince(known: Known | undefined, { requests }: MeteredPosition): number {
   if (known === undefined) return 0;
   return requests >= known.requests ? requests - known.requests : requests;
 }

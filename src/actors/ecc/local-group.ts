@@ -16,9 +16,9 @@ import { PartitionClock } from '../../store/log-clock.js';
 import { NearHolds } from './partition/near-holds.js';
 import type { LedPartition, Replica } from './replica.js';
 import { Decisions } from './partition/decisions.js';
-import type { GroupParts } from './group-parts.js';
+import type { GroupDeps } from './group-parts.js';
 import { HandOver } from './hand-over.js';
-import type { MeteredPlace } from './load-meter.js';
+import type { MeteredPosition } from './load-meter.js';
 import { PartitionService } from './partition/partition-service.js';
 import { ReadConfirmation } from './read-confirmation.js';
 
@@ -37,7 +37,7 @@ export class LocalGroup implements GroupPort {
   /** While ticks have nothing to do here: what it has to report then. */
   private restingReport: ReturnType<Replica['report']> | undefined;
   private readonly confirmation: ReadConfirmation | undefined;
-  private readonly parts: GroupParts;
+  private readonly deps: GroupDeps;
   /** By position, of what has ever been led here. */
   private readonly holds = new Map<number, NearHolds>();
   /** The core is sending: what it says meanwhile is seen to in this very step. */
@@ -51,27 +51,27 @@ export class LocalGroup implements GroupPort {
   /** Since when the map lists departed members; undefined while it lists none. */
   private departedSinceMs: number | undefined;
 
-  constructor(group: Group, newReplica: (port: GroupPort) => Replica, parts: GroupParts) {
-    const { spec, scheduler, links, logger } = parts;
+  constructor(group: Group, newReplica: (port: GroupPort) => Replica, deps: GroupDeps) {
+    const { spec, scheduler, links, logger } = deps;
     this.id = group.id;
-    this.parts = parts;
+    this.deps = deps;
     const replica = (this.replica = newReplica(this));
-    this.recovery = new Recovery(group, replica, { primary: (position) => this.services[position]?.primary }, parts);
+    this.recovery = new Recovery(group, replica, { primary: (position) => this.services[position]?.primary }, deps);
     const asking = { self: spec.self, k: spec.k, scheduler, send: links.send.bind(links) };
-    this.confirmation = parts.confirmsReads ? new ReadConfirmation(group, asking) : undefined;
-    const isStuck = (): boolean => parts.isDiskStuck();
+    this.confirmation = deps.confirmsReads ? new ReadConfirmation(group, asking) : undefined;
+    const isStuck = (): boolean => deps.isDiskStuck();
     this.handOver = new HandOver({ group: group.id, replica, logger, services: () => this.led(), isStuck });
   }
 
   onMessage(from: GroupMember, message: DataMessage, nowMs: number): void {
-    const { steps } = this.parts;
+    const { steps } = this.deps;
     if (message.type === 'shard-request') this.serveShards(from, message);
     else if (message.type === 'shard-reply') {
       if (this.confirmation?.onReply(from, message) !== true) this.recovery.onReply(from, message);
-    } else if (message.type === 'shard-suspect') this.parts.suspect(message.group, message.stripe);
+    } else if (message.type === 'shard-suspect') this.deps.suspect(message.group, message.stripe);
     else this.replica.onMessage(from, message, nowMs);
     // A backup has answered at once.
-    if (message.type !== 'append' || steps.parts.reclaim.isUnderWay) steps.later(this);
+    if (message.type !== 'append' || steps.deps.reclaim.isInProgress) steps.later(this);
   }
 
   /** Lets the core send, and sees to what it has said since the last step. Whether services have come or gone. */
@@ -96,7 +96,7 @@ export class LocalGroup implements GroupPort {
   // ------------------------------------------------------------------ GroupPort
 
   send(to: NodeId, message: DataMessage): void {
-    const { metrics, links } = this.parts;
+    const { metrics, links } = this.deps;
     if (message.type === 'transfer-segment') {
       metrics.counter('transferBytes', { as: 'bytes' }).add(message.image.bytes.length);
     } else if (message.type === 'transfer-facts') {
@@ -107,25 +107,25 @@ export class LocalGroup implements GroupPort {
 
   onCommitted(position: number): void {
     if (!this.committed.includes(position)) this.committed.push(position);
-    if (!this.isFlushing) this.parts.steps.later(this);
+    if (!this.isFlushing) this.deps.steps.later(this);
   }
 
   onSegmentNeeded(position: number, number: number): void {
     this.needed.push([position, number]);
-    if (!this.isFlushing) this.parts.steps.later(this);
+    if (!this.isFlushing) this.deps.steps.later(this);
   }
 
   onRolesChanged(): void {
     this.hasOtherRoles = true;
-    if (!this.isFlushing) this.parts.steps.later(this);
+    if (!this.isFlushing) this.deps.steps.later(this);
   }
 
   onMisdirected(): void {
-    this.parts.metrics.counter('misdirected', {}).add();
+    this.deps.metrics.counter('misdirected', {}).add();
   }
 
   onLacksCommitted(): void {
-    this.parts.onOldDisk(this.id);
+    this.deps.onOldDisk(this.id);
   }
 
   // ------------------------------------------------------------------ what is rare
@@ -144,11 +144,11 @@ export class LocalGroup implements GroupPort {
     for (const service of this.services) if (service !== undefined) yield service;
   }
 
-  get load(): MeteredPlace {
+  get load(): MeteredPosition {
     const { id: group, replica } = this;
     let bytes = replica.parity?.heldBytes ?? 0;
     let requests = 0;
-    for (let position = 0; position < this.parts.spec.k; position++) {
+    for (let position = 0; position < this.deps.spec.k; position++) {
       if (replica.parity === undefined) bytes += replica.state(position)?.store.table.chargedBytes ?? 0;
       requests += this.services[position]?.requests ?? 0;
     }
@@ -165,13 +165,13 @@ export class LocalGroup implements GroupPort {
   /** Whether expiry and cleaning wait, because their entries would invalidate the image of a node that has just handed over (I35 b). */
   get defersUpkeep(): boolean {
     if (this.departedSinceMs === undefined) return false;
-    const { scheduler, spec } = this.parts;
+    const { scheduler, spec } = this.deps;
     return !spec.memory.isShort && scheduler.nowMs() - this.departedSinceMs < DEFERRED_UPKEEP_MS;
   }
 
   private noteDeparted(group: Group): void {
     if (departedMembers(group).length === 0) this.departedSinceMs = undefined;
-    else this.departedSinceMs ??= this.parts.scheduler.nowMs();
+    else this.departedSinceMs ??= this.deps.scheduler.nowMs();
   }
 
   letGo(epoch: number): void {
@@ -212,8 +212,8 @@ export class LocalGroup implements GroupPort {
 
   /** Of which this node, at a data position, should have the bytes and has not. */
   *missingStripes(): IterableIterator<number> {
-    if (this.replica.parity !== undefined || this.parts.spec.m === 0) return;
-    for (let position = 0; position < this.parts.spec.k; position++) {
+    if (this.replica.parity !== undefined || this.deps.spec.m === 0) return;
+    for (let position = 0; position < this.deps.spec.k; position++) {
       const segments = this.replica.state(position)?.store.table.all() ?? [];
       for (const { number, state, isRaw } of segments) if (state === 'sealed' && !isRaw) yield number;
     }
@@ -226,7 +226,7 @@ export class LocalGroup implements GroupPort {
   }
 
   private takeRoles(): void {
-    for (let position = 0; position < this.parts.spec.k; position++) {
+    for (let position = 0; position < this.deps.spec.k; position++) {
       const primary = this.replica.primary(position);
       const before = this.services[position];
       if (before?.primary === primary) before?.onProgress();
@@ -240,47 +240,47 @@ export class LocalGroup implements GroupPort {
 
   private newService(position: number, primary: LedPartition): PartitionService {
     const { id } = this;
-    const { spec, lease: leases, scheduler, slices, logger, metrics, pieceSizes } = this.parts;
+    const { spec, lease: leases, scheduler, slices, logger, metrics, pieceSizes } = this.deps;
     const lease = new GroupLease(leases, id);
     const clock = new PartitionClock(primary, {
-      wallMs: this.parts.wallMs,
+      wallMs: this.deps.wallMs,
       monotonicMs: () => scheduler.nowMs(),
-      mayLogOffset: () => this.parts.clusterVersion() >= CLOCK_OFFSET_CLUSTER_VERSION,
+      mayLogOffset: () => this.deps.clusterVersion() >= CLOCK_OFFSET_CLUSTER_VERSION,
     });
     logger.info({ group: this.id, position }, 'leads a partition');
     const store = this.replica.state(position)?.store;
     if (store !== undefined) store.onDamaged = (stripe) => this.onDamaged(position, stripe);
     return new PartitionService({
       ...{ position, primary, lease, scheduler, slices, pieceSizes, logger, clock },
-      endsKeysAtOnce: () => this.parts.clusterVersion() >= FLUSH_CLUSTER_VERSION,
-      knowsCollections: () => this.parts.clusterVersion() >= COLLECTIONS_CLUSTER_VERSION,
-      repacking: this.parts.newRepacking(),
-      pack: this.parts.pack,
-      packValue: (key, value) => this.parts.packValue(key, value),
-      scripts: this.parts.scripts,
-      watch: this.parts.watch,
+      deletesKeysAtomically: () => this.deps.clusterVersion() >= FLUSH_CLUSTER_VERSION,
+      knowsCollections: () => this.deps.clusterVersion() >= COLLECTIONS_CLUSTER_VERSION,
+      repacking: this.deps.newRepacking(),
+      pack: this.deps.pack,
+      packValue: (key, value) => this.deps.packValue(key, value),
+      scripts: this.deps.scripts,
+      watch: this.deps.watch,
       holds: this.holds.get(position) ?? this.newHolds(position),
       confirmation: this.confirmation,
       decisions: new Decisions(primary, this.replica.epoch),
       rebuilder: this.recovery,
       largestWriteBytes: () => spec.memory.largestWriteBytes,
-      onMadeRoom: (movedBytes, evictions) => {
+      onMemoryFreed: (movedBytes, evictions) => {
         metrics.counter('movedBytes', {}).add(movedBytes);
         metrics.counter('evictions', {}).add(evictions);
       },
       onRefused: () => metrics.counter('refusedWrites', {}).add(),
-      isHindered: this.parts.isHindered,
-      shortage: () => this.parts.shortage() ?? this.parts.troubles.withoutMember({ group: this.id, position }),
-      diskTrouble: () => this.parts.diskTrouble(),
-      isDiskStuck: () => this.parts.isDiskStuck(),
-      onChanged: () => this.parts.steps.later(this),
-      giveBack: (pending) => this.parts.giveBack(pending),
+      isHindered: this.deps.isHindered,
+      shortage: () => this.deps.shortage() ?? this.deps.troubles.withoutMember({ group: this.id, position }),
+      diskTrouble: () => this.deps.diskTrouble(),
+      isDiskStuck: () => this.deps.isDiskStuck(),
+      onChanged: () => this.deps.steps.later(this),
+      giveBack: (pending) => this.deps.giveBack(pending),
     });
   }
 
   private newHolds(position: number): NearHolds {
     const { id, services } = this;
-    const { spec, nearRules: rules, scheduler, lease } = this.parts;
+    const { spec, nearRules: rules, scheduler, lease } = this.deps;
     const holds = new NearHolds({
       ...{ partition: id * spec.k + position, rules, scheduler },
       tagOf: (key) => {
@@ -297,15 +297,15 @@ export class LocalGroup implements GroupPort {
 
   /** A segment here was not what was sealed, and has been dropped. Whoever needs it has it rebuilt, and the scrub if nobody does. */
   private onDamaged(position: number, stripe: number): void {
-    const { logger, scheduler } = this.parts;
+    const { logger, scheduler } = this.deps;
     logger.warn({ group: this.id, position, stripe }, 'a segment is damaged');
-    scheduler.nextTurn(() => this.parts.suspect(this.id, stripe));
+    scheduler.nextIteration(() => this.deps.suspect(this.id, stripe));
   }
 
   /** At once: a degraded read elsewhere never waits for what is applied here. */
   private serveShards(from: GroupMember, { requestId, stripe }: ShardRequest): void {
     const { id: group, replica } = this;
-    this.parts.links.send(from.nodeId, {
+    this.deps.links.send(from.nodeId, {
       type: 'shard-reply',
       group,
       requestId,
@@ -317,10 +317,10 @@ export class LocalGroup implements GroupPort {
 
 /** A class, since every read looks at it: object literals with an accessor of their own are slow to look into. */
 class GroupLease {
-  private readonly leases: GroupParts['lease'];
+  private readonly leases: GroupDeps['lease'];
   private readonly group: number;
 
-  constructor(leases: GroupParts['lease'], group: number) {
+  constructor(leases: GroupDeps['lease'], group: number) {
     this.leases = leases;
     this.group = group;
   }

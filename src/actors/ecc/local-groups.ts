@@ -2,18 +2,24 @@
  * The groups that this node has a part in (local-group.ts): opens and closes them with the map, and looks after what is for all of them together: ticks,
  * memory, scrubbing, transfers. No request comes by here.
  */
-import { EMPTY_MAP, placeOf, type ClusterMap, type Group, type GroupMember } from '../../cluster/cluster-map.js';
+import {
+  EMPTY_MAP,
+  shardPositionOf,
+  type ClusterMap,
+  type Group,
+  type GroupMember,
+} from '../../cluster/cluster-map.js';
 import { FORMER_MEMBERS_CLUSTER_VERSION } from '../../cluster/cluster-version.js';
 import type { GroupEpoch } from '../../cluster/heartbeat.js';
 import { TransferWatch, type TransferReport } from '../../recovery/transfer-watch.js';
 import { type GroupImage, heldBytesOf } from '../../replication/group-image.js';
 import type { Checkpoints } from './disk/checkpoints.js';
 import type { KeptGroup } from './disk/kept-group.js';
-import type { GroupParts, NodeParts } from './group-parts.js';
-import type { Inheritance } from './inheritance.js';
+import type { GroupDeps, NodeDeps } from './group-parts.js';
+import type { RestoredImages } from './inheritance.js';
 import { GroupSteps } from './group-steps.js';
 import { LocalGroup } from './local-group.js';
-import type { MeteredPlace } from './load-meter.js';
+import type { MeteredPosition } from './load-meter.js';
 import type { SegmentStore } from '../../store/segment-store.js';
 import type { PartitionService } from './partition/partition-service.js';
 import { RebuildScheduler } from '../recovery/rebuild-scheduler.js';
@@ -26,22 +32,22 @@ import { MemoryReclaim } from './memory-reclaim.js';
 /** Looking for raw segments that could give way goes through all of them. */
 const UPKEEPS_PER_ADOPTION = 20;
 
-export interface LocalGroupsParts extends NodeParts {
+export interface LocalGroupsDeps extends NodeDeps {
   /** Another core, for tests. */
   readonly newReplica?: typeof newGroupReplica;
-  readonly inheritance: Inheritance;
+  readonly restoredImages: RestoredImages;
   /** Undefined: nothing is written while the node runs. */
   readonly checkpoints: Pick<Checkpoints, 'of' | 'close' | 'tryAdopt'> | undefined;
   /** Between two scrubs of everything that is here; 0: none by itself. */
   readonly scrubIntervalMs: number;
   /** A partition has, or has lost, its service here. */
   onRoles(): void;
-  /** See GroupStepsParts. */
+  /** See GroupStepsDeps. */
   onReportDue(): void;
 }
 
 export class LocalGroups {
-  private readonly parts: LocalGroupsParts;
+  private readonly deps: LocalGroupsDeps;
   /** By id. Only read by others. */
   readonly groups = new Map<number, LocalGroup>();
   /** Of the partitions that this node leads. */
@@ -52,7 +58,7 @@ export class LocalGroups {
   private readonly steps: GroupSteps;
   private upkeeps = 0;
   private readonly reclaim: MemoryReclaim;
-  private readonly groupParts: GroupParts;
+  private readonly groupParts: GroupDeps;
   private readonly slices: Slices;
   /** Those whose upkeep has a place among the slices. */
   private readonly keptUp = new Set<PartitionService>();
@@ -60,14 +66,14 @@ export class LocalGroups {
   private lacksInherited = false;
   private stopped = false;
 
-  constructor(parts: LocalGroupsParts) {
-    const { scheduler, logger, metrics, scrubIntervalMs: intervalMs } = parts;
-    const { memory, k, m } = parts.spec;
-    this.parts = parts;
+  constructor(deps: LocalGroupsDeps) {
+    const { scheduler, logger, metrics, scrubIntervalMs: intervalMs } = deps;
+    const { memory, k, m } = deps.spec;
+    this.deps = deps;
     this.reclaim = new MemoryReclaim(
       memory,
       () => this.services,
-      () => parts.scheduler.nowMs(),
+      () => deps.scheduler.nowMs(),
     );
     this.slices = new Slices(scheduler);
     this.steps = new GroupSteps({
@@ -75,12 +81,12 @@ export class LocalGroups {
       reclaim: this.reclaim,
       onRoles: () => {
         this.listServices();
-        parts.onRoles();
+        deps.onRoles();
       },
-      onReportDue: () => parts.onReportDue(),
+      onReportDue: () => deps.onReportDue(),
     });
     this.groupParts = {
-      ...parts,
+      ...deps,
       steps: this.steps,
       slices: this.slices,
       buffers: new ShardBuffers(),
@@ -119,7 +125,7 @@ export class LocalGroups {
   }
 
   /** What each place costs. */
-  get loads(): readonly MeteredPlace[] {
+  get loads(): readonly MeteredPosition[] {
     return [...this.groups.values()].map(({ load }) => load);
   }
 
@@ -155,8 +161,13 @@ export class LocalGroups {
   }
 
   onMap(map: ClusterMap, mapIndex: number): void {
-    const { spec, inheritance, checkpoints } = this.parts;
-    const images = inheritance.settle(spec.clusterId, map, mapIndex, (image) => checkpoints?.tryAdopt(image) === true);
+    const { spec, restoredImages, checkpoints } = this.deps;
+    const images = restoredImages.settle(
+      spec.clusterId,
+      map,
+      mapIndex,
+      (image) => checkpoints?.tryAdopt(image) === true,
+    );
     for (const group of map.groups) this.leaveOldPlace(group);
     this.map = map;
     for (const group of map.groups) {
@@ -164,11 +175,11 @@ export class LocalGroups {
       if (known !== undefined) {
         checkpoints?.of(group.id).onMap(group);
         known.onMap(group);
-      } else if (placeOf(group, spec.self.nodeId) >= 0 && !inheritance.isOpen(group.id)) {
+      } else if (shardPositionOf(group, spec.self.nodeId) >= 0 && !restoredImages.isOpen(group.id)) {
         const journal = checkpoints?.of(group.id);
         journal?.onMap(group);
         const inherited = images.get(group.id);
-        const newReplica = this.parts.newReplica ?? newGroupReplica;
+        const newReplica = this.deps.newReplica ?? newGroupReplica;
         const local = new LocalGroup(
           group,
           (port) => newReplica(group, { ...spec, inherited, journal }, port),
@@ -196,18 +207,18 @@ export class LocalGroups {
   private closeLeft(): void {
     for (const id of this.groups.keys()) {
       const group = this.map.groups[id];
-      if (group === undefined || placeOf(group, this.parts.spec.self.nodeId) < 0) this.close(id);
+      if (group === undefined || shardPositionOf(group, this.deps.spec.self.nodeId) < 0) this.close(id);
     }
   }
 
   /** A snapshot may skip the maps between two places of this node: its replica lays down the old one as if it had seen one of them. */
   private leaveOldPlace(group: Group): void {
-    const { nodeId } = this.parts.spec.self;
+    const { nodeId } = this.deps.spec.self;
     const { id } = group;
     const old = this.map.groups[id];
-    const place = old === undefined ? -1 : placeOf(old, nodeId);
+    const place = old === undefined ? -1 : shardPositionOf(old, nodeId);
     const successor = group.holders[place];
-    if (old === undefined || successor === undefined || [place, -1].includes(placeOf(group, nodeId))) return;
+    if (old === undefined || successor === undefined || [place, -1].includes(shardPositionOf(group, nodeId))) return;
     const isOther = (member: GroupMember): boolean => member.nodeId !== nodeId;
     this.groups.get(id)?.replica.onMap({
       ...old,
@@ -224,7 +235,7 @@ export class LocalGroups {
   private close(id: number): void {
     const left = this.groups.get(id);
     left?.close();
-    this.parts.checkpoints?.close(id);
+    this.deps.checkpoints?.close(id);
     if (left !== undefined) this.steps.forget(left);
     this.groups.delete(id);
     this.listServices();
@@ -247,7 +258,7 @@ export class LocalGroups {
 
   /** As soon as what has been accepted there is committed and answered. */
   handOver(group: number, epoch: number): void {
-    this.groups.get(group)?.handOver.begin(epoch, this.parts.scheduler.nowMs());
+    this.groups.get(group)?.handOver.begin(epoch, this.deps.scheduler.nowMs());
     this.pumpLater(this.groups.get(group));
   }
 
@@ -270,7 +281,7 @@ export class LocalGroups {
   tick(): void {
     const awake = [...this.groups.values()].filter(({ isAtRest }) => !isAtRest);
     this.steps.now(awake);
-    const nowMs = this.parts.scheduler.nowMs();
+    const nowMs = this.deps.scheduler.nowMs();
     for (const group of awake) group.maybeRest(nowMs);
     this.reclaim.step();
     for (const service of this.services) service.onProgress();
@@ -279,23 +290,23 @@ export class LocalGroups {
 
   upkeep(): void {
     const streams = [...this.replicas()].flatMap((replica) => replica.transfers());
-    this.watch.observe(streams, this.map, this.parts.scheduler.nowMs());
+    this.watch.observe(streams, this.map, this.deps.scheduler.nowMs());
     for (const service of this.services) {
       const { primary } = service;
-      if (primary.serving) primary.store.cap.policy = this.parts.spec.memory.rules.policy;
+      if (primary.serving) primary.store.cap.policy = this.deps.spec.memory.rules.policy;
       service.forgetSettled();
     }
     for (const group of this.groups.values()) {
       if (!group.defersUpkeep) for (const service of group.led()) this.keepUp(service);
     }
     for (const group of this.groups.values()) group.upkeep();
-    if (this.upkeeps++ % UPKEEPS_PER_ADOPTION !== 0 && !this.parts.spec.memory.isShort) return;
+    if (this.upkeeps++ % UPKEEPS_PER_ADOPTION !== 0 && !this.deps.spec.memory.isShort) return;
     for (const group of this.groups.values()) group.adoptFolded();
-    if (this.lacksInherited) this.mendInherited();
+    if (this.lacksInherited) this.repairRestored();
   }
 
   /** The scrubber takes only so many at a time, and can do nothing before the others are back. */
-  private mendInherited(): void {
+  private repairRestored(): void {
     this.lacksInherited = false;
     for (const group of this.groups.values()) {
       for (const stripe of group.missingStripes()) {
@@ -322,10 +333,10 @@ export class LocalGroups {
   }
 
   /** After `stop`. Places of which nothing is here are left out. */
-  bequeath(mapIndex: number): readonly GroupImage[] {
-    const { clusterId, self } = this.parts.spec;
+  exportImages(mapIndex: number): readonly GroupImage[] {
+    const { clusterId, self } = this.deps.spec;
     const images = [...this.replicas()].map((replica) => ({
-      ...replica.bequeath(),
+      ...replica.exportImages(),
       clusterId,
       nodeId: self.nodeId,
       mapIndex,

@@ -11,27 +11,27 @@ import { writeSnapshot } from '../data/write-snapshot.js';
 
 const CONTENT = new TextEncoder().encode('dcache ecc mode: the cluster map is in the description of this snapshot\n');
 
-export interface MapLogParts {
+export interface MapLogDeps {
   readonly files: SnapshotFiles;
   readonly logger: Logger;
   /** To the control side: the cut is durable, or could not be written. */
   onSnapshotWritten(written: WrittenSnapshot | undefined): void;
 }
 
-interface Place {
+interface LogPosition {
   readonly index: number;
   readonly term: number;
 }
 
 export class MapLog {
-  private readonly parts: MapLogParts;
+  private readonly deps: MapLogDeps;
   /** What the log has told; the map at this place comes next. */
-  private told: Place = { index: 0, term: 0 };
-  private applied: Place = { index: 0, term: 0 };
+  private told: LogPosition = { index: 0, term: 0 };
+  private applied: LogPosition = { index: 0, term: 0 };
   private stopped = false;
 
-  constructor(parts: MapLogParts) {
-    this.parts = parts;
+  constructor(deps: MapLogDeps) {
+    this.deps = deps;
   }
 
   get appliedIndex(): number {
@@ -59,14 +59,14 @@ export class MapLog {
 
   /** Never rejects. */
   cut(): Promise<void> {
-    const { files, logger } = this.parts;
+    const { files, logger } = this.deps;
     return writeSnapshot({
       ...this.applied,
       pieces: [CONTENT],
       files,
       logger,
       isStopped: () => this.stopped,
-      onWritten: (written) => this.parts.onSnapshotWritten(written),
+      onWritten: (written) => this.deps.onSnapshotWritten(written),
     });
   }
 }

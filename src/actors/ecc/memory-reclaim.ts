@@ -11,7 +11,7 @@
  */
 import type { NodeMemory } from '../../replication/node-memory.js';
 import { AFTER_ALL_OTHERS } from '../../store/reclaim/lasting-segments.js';
-import type { PartitionUpkeep } from './partition/partition-upkeep.js';
+import type { PartitionMaintenance } from './partition/partition-upkeep.js';
 import type { LedPartition } from './replica.js';
 
 /** Partitions that one call works on, at most: a bound of the pause. */
@@ -24,7 +24,7 @@ const USUAL_DEAD_SHARE = 1 / 8;
 /** What is seen here of a PartitionService. */
 interface LedService {
   readonly primary: LedPartition;
-  readonly upkeep: Pick<PartitionUpkeep, 'relieve' | 'relieveMembers'>;
+  readonly upkeep: Pick<PartitionMaintenance, 'relieve' | 'relieveMembers'>;
 }
 
 export class MemoryReclaim {
@@ -44,7 +44,7 @@ export class MemoryReclaim {
   }
 
   /** Whether there is something to do with everything that is committed: this node is short, or makes room for others. */
-  get isUnderWay(): boolean {
+  get isInProgress(): boolean {
     return this.helping || this.memory.isShort;
   }
 

@@ -18,12 +18,12 @@ import type { WrittenSnapshot } from '../control/snapshot-keeper.js';
 import type { Forwarder } from '../data/request-router.js';
 import type { SnapshotFiles } from '../data/snapshot-files.js';
 import type { PieceSizes } from '../data/piece-sizes.js';
-import type { Haste } from '../recovery/rebuild-scheduler.js';
+import type { RebuildPriority } from '../recovery/rebuild-scheduler.js';
 import type { RebuildPool } from '../recovery/segment-solver.js';
 import type { Scheduler } from '../runtime/scheduler.js';
-import type { DiskParts } from './disk/checkpoints.js';
+import type { DiskDeps } from './disk/checkpoints.js';
 import type { BufferPool } from '../../base/buffer-pool.js';
-import type { Inheritance } from './inheritance.js';
+import type { RestoredImages } from './inheritance.js';
 import type { newGroupReplica } from './replica.js';
 
 export interface DataPeer {
@@ -68,9 +68,9 @@ export interface SegmentRebuilder {
   /**
    * Gives the bytes of sealed segments of a partition back to its store; they are there in the turn in which it resolves. Segments
    * that are there or gone by then are none to it. Rejects with a DcacheError when they could not be rebuilt in reasonable time.
-   * @param haste urgent if left out.
+   * @param priority urgent if left out.
    */
-  rebuild(position: number, numbers: readonly number[], haste?: Haste): Promise<void>;
+  rebuild(position: number, numbers: readonly number[], priority?: RebuildPriority): Promise<void>;
 }
 
 /** The code of a cluster: the codec in this thread, and whatever runs its larger jobs. */
@@ -91,7 +91,7 @@ export interface ShardStoreEvents {
   onFailure(error: unknown): void;
 }
 
-export interface ShardStoreParts extends ShardStoreEvents {
+export interface ShardStoreDeps extends ShardStoreEvents {
   readonly self: GroupMember;
   readonly scheduler: Scheduler;
   /** Wall clock, ms since 1970: what decides on expiry. */
@@ -111,11 +111,11 @@ export interface ShardStoreParts extends ShardStoreEvents {
   readonly watch?: KeyWatch | undefined;
   readonly files: SnapshotFiles;
   /** What earlier lives have left on the disk; left out: nothing. */
-  readonly inheritance?: Inheritance;
+  readonly restoredImages?: RestoredImages;
   /** For log entries. The data links must use the same pool. By default nothing is recycled. */
   readonly buffers?: BufferPool;
   /** Left out: nothing is written while the node runs. */
-  readonly disk?: DiskParts;
+  readonly disk?: DiskDeps;
   /** Most that this node sends to learners, bytes a second; Infinity: as fast as links take it. */
   readonly recoveryRate: number;
   /** For this node: everything that the data side holds. */

@@ -14,7 +14,7 @@ import { sameMember, type Group, type GroupMember } from '../../cluster/cluster-
 import type { DataMessage, ShardReply } from '../../replication/messages.js';
 import type { Scheduler } from '../runtime/scheduler.js';
 
-export interface ReadConfirmationParts {
+export interface ReadConfirmationDeps {
   readonly self: GroupMember;
   readonly k: number;
   readonly scheduler: Scheduler;
@@ -39,7 +39,7 @@ const FIRST_REQUEST_ID = 2 ** 40;
 const ASK_AGAIN_MS = 50;
 
 export class ReadConfirmation {
-  private readonly parts: ReadConfirmationParts;
+  private readonly deps: ReadConfirmationDeps;
   private group: Group;
   private others: readonly GroupMember[];
   private waiting: OnKnown[] = [];
@@ -47,8 +47,8 @@ export class ReadConfirmation {
   private nextRequestId = FIRST_REQUEST_ID;
   private isLooking = false;
 
-  constructor(group: Group, parts: ReadConfirmationParts) {
-    this.parts = parts;
+  constructor(group: Group, deps: ReadConfirmationDeps) {
+    this.deps = deps;
     this.group = group;
     this.others = this.othersIn(group);
   }
@@ -64,7 +64,7 @@ export class ReadConfirmation {
   /** To be called in the turn in which the value was taken, or later. */
   confirm(onKnown: OnKnown): void {
     this.waiting.push(onKnown);
-    if (this.waiting.length === 1) this.parts.scheduler.nextTurn(() => this.ask(this.waiting.splice(0)));
+    if (this.waiting.length === 1) this.deps.scheduler.nextIteration(() => this.ask(this.waiting.splice(0)));
   }
 
   /** Whether it was an answer to a question of this kind. */
@@ -87,22 +87,22 @@ export class ReadConfirmation {
   }
 
   private ask(reads: readonly OnKnown[]): void {
-    const { scheduler } = this.parts;
+    const { scheduler } = this.deps;
     if (reads.length === 0) return;
     if (this.others.length === 0) return reads.forEach((onKnown) => onKnown(true));
     const requestId = this.nextRequestId++;
     this.rounds.set(requestId, { askedAtMs: scheduler.nowMs(), reads, missing: this.others });
     const question = { type: 'shard-request', group: this.group.id, requestId, stripe: NO_STRIPE } as const;
-    for (const { nodeId } of this.others) this.parts.send(nodeId, question);
+    for (const { nodeId } of this.others) this.deps.send(nodeId, question);
     this.lookLater();
   }
 
   private lookLater(): void {
     if (this.isLooking) return;
     this.isLooking = true;
-    this.parts.scheduler.after(ASK_AGAIN_MS, () => {
+    this.deps.scheduler.after(ASK_AGAIN_MS, () => {
       this.isLooking = false;
-      const sinceMs = this.parts.scheduler.nowMs() - ASK_AGAIN_MS;
+      const sinceMs = this.deps.scheduler.nowMs() - ASK_AGAIN_MS;
       for (const [requestId, { askedAtMs, reads }] of [...this.rounds]) {
         if (askedAtMs > sinceMs) continue;
         this.rounds.delete(requestId);
@@ -114,7 +114,7 @@ export class ReadConfirmation {
 
   /** The members of whatever this node leads here: the holders of parity, since it leads what it holds or what nobody else does. */
   private othersIn({ holders, inSync }: Group): readonly GroupMember[] {
-    const { self, k } = this.parts;
+    const { self, k } = this.deps;
     return inSync.filter((member) => !sameMember(member, self) && holders.indexOf(member.nodeId) >= k);
   }
 }

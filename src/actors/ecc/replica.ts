@@ -1,7 +1,7 @@
 /** The protocol core as the data side uses it: replication/group-replica.ts and replication/primary.ts, or fakes in tests. */
 import { assert } from '../../base/assert.js';
 import type { ClusterId } from '../../base/ids.js';
-import { type Group, type GroupMember, placeOf } from '../../cluster/cluster-map.js';
+import { type Group, type GroupMember, shardPositionOf } from '../../cluster/cluster-map.js';
 import type { ValuePacker } from '../../compression/value-packer.js';
 import type { ErasureCodec } from '../../erasure/erasure-codec.js';
 import type { GroupHoldings } from '../../replication/group-image.js';
@@ -53,7 +53,7 @@ export interface PartitionMemory {
   /** By how much consumers may make the partition grow while other writes are refused. */
   readonly consumerReserveBytes: number;
   /** Whether values may grow by a change that costs so much. */
-  hasRoomFor(bytes: number): boolean;
+  hasSpaceFor(bytes: number): boolean;
   /** What was set off to free memory is still under way. */
   readonly isReleasing: boolean;
   /** Bytes that come free here when it is over. */
@@ -98,6 +98,6 @@ export interface ReplicaSpec {
 
 export function newGroupReplica(group: Group, spec: ReplicaSpec, port: GroupPort): Replica {
   const { clusterId, ...parts } = spec;
-  assert(placeOf(group, spec.self.nodeId) >= 0, 'a node has a part in groups in which it has a place');
+  assert(shardPositionOf(group, spec.self.nodeId) >= 0, 'a node has a part in groups in which it has a place');
   return new GroupReplica({ ...parts, port, hash: new SipKeyHash(seedOfCluster(clusterId)) }, group);
 }

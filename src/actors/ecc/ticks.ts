@@ -11,7 +11,7 @@ const RARE_TICKS = 10 * UPKEEP_TICKS;
 /** After so many ticks without anything to do they become rare. */
 const QUIET_TICKS = 20;
 
-export interface TicksParts {
+export interface TicksDeps {
   readonly scheduler: Scheduler;
   /** Nothing has to go on within a few milliseconds. */
   isAtRest(): boolean;
@@ -21,7 +21,7 @@ export interface TicksParts {
 }
 
 export class Ticks {
-  private readonly parts: TicksParts;
+  private readonly deps: TicksDeps;
   private cancel: () => void = () => undefined;
   /** Since the last upkeep. */
   private ticks = 0;
@@ -31,8 +31,8 @@ export class Ticks {
   private together = 1;
   private stopped = false;
 
-  constructor(parts: TicksParts) {
-    this.parts = parts;
+  constructor(deps: TicksDeps) {
+    this.deps = deps;
   }
 
   start(): void {
@@ -57,9 +57,9 @@ export class Ticks {
   }
 
   private next(): void {
-    const { scheduler } = this.parts;
+    const { scheduler } = this.deps;
     this.cancel(); // the next one is planned already if a tick has itself found something to do
-    const isCalm = this.ticksWithoutWork >= QUIET_TICKS && this.parts.isAtRest();
+    const isCalm = this.ticksWithoutWork >= QUIET_TICKS && this.deps.isAtRest();
     const ticks = !isCalm ? 1 : this.ticksWithoutRequests < QUIET_TICKS ? UPKEEP_TICKS : RARE_TICKS;
     this.together = ticks;
     const nowMs = scheduler.nowMs();
@@ -69,10 +69,10 @@ export class Ticks {
       this.ticksWithoutWork += ticks;
       this.ticksWithoutRequests += ticks;
       this.ticks += ticks;
-      this.parts.onTick(scheduler.nowMs() - dueMs);
+      this.deps.onTick(scheduler.nowMs() - dueMs);
       if (this.ticks >= UPKEEP_TICKS) {
         this.ticks = 0;
-        if (!this.stopped) this.parts.onUpkeep();
+        if (!this.stopped) this.deps.onUpkeep();
       }
       if (!this.stopped) this.next();
     });

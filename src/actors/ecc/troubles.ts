@@ -15,23 +15,23 @@ import {
   type GroupMember,
   type PartitionName,
 } from '../../cluster/cluster-map.js';
-import type { GroupTrouble } from '../../cluster/heartbeat.js';
+import type { UnavailableGroup } from '../../cluster/heartbeat.js';
 
-export class Troubles {
+export class UnavailableGroups {
   private map: ClusterMap = EMPTY_MAP;
-  private told: readonly GroupTrouble[] = [];
+  private reported: readonly UnavailableGroup[] = [];
 
   onMap(map: ClusterMap): void {
     this.map = map;
   }
 
-  onTroubles(troubles: readonly GroupTrouble[]): void {
-    this.told = troubles;
+  onUnavailableGroups(troubles: readonly UnavailableGroup[]): void {
+    this.reported = troubles;
   }
 
   /** Else no question here has an answer. */
   get isAnyTold(): boolean {
-    return this.told.length > 0;
+    return this.reported.length > 0;
   }
 
   /** Groups that are lost, ascending. */
@@ -64,21 +64,21 @@ export class Troubles {
     return this.ofGroup(group, ({ inSync }) => inSync);
   }
 
-  private get current(): readonly GroupTrouble[] {
-    return this.told.filter(({ group, epoch }) => this.map.groups[group]?.epoch === epoch);
+  private get current(): readonly UnavailableGroup[] {
+    return this.reported.filter(({ group, epoch }) => this.map.groups[group]?.epoch === epoch);
   }
 
   private ofGroup(id: number, concerned: (group: Group) => readonly GroupMember[]): DcacheError | undefined {
-    if (this.told.length === 0) return undefined; // asked about every request
+    if (this.reported.length === 0) return undefined; // asked about every request
     const group = this.map.groups[id];
-    const trouble = this.current.find((told) => told.group === id);
+    const trouble = this.current.find((reported) => reported.group === id);
     if (group === undefined || trouble === undefined) return undefined;
     const down = new Set([...trouble.over, ...trouble.silent]);
     return concerned(group).some(({ nodeId }) => down.has(nodeId)) ? errorOf(trouble) : undefined;
   }
 }
 
-function errorOf({ group, over, silent, isLost }: GroupTrouble): DcacheError {
+function errorOf({ group, over, silent, isLost }: UnavailableGroup): DcacheError {
   if (isLost) {
     const gone = `${listed(over)} cannot come back with what ${over.length === 1 ? 'it' : 'they'} held`;
     const wayOut = '`dcache cluster recover --accept-data-loss` says what can be kept, and goes on without the rest';

@@ -13,7 +13,7 @@ import { writeSnapshot } from '../data/write-snapshot.js';
 import type { Router } from './raft-router.js';
 import type { StateMachine } from './state-machine.js';
 
-export interface DataSideParts {
+export interface DataSideDeps {
   readonly router: Router;
   readonly stateMachine: StateMachine;
   readonly compression?: Pick<Compression, 'onDictionaries'>;
@@ -26,25 +26,25 @@ export interface DataSideParts {
 }
 
 export class DataSide {
-  private readonly parts: DataSideParts;
+  private readonly deps: DataSideDeps;
   private readonly waiting: ControlEvent[] = [];
   private restoring = false;
   /** As told last: before a snapshot, those at its place in the log. */
   private dictionaries = NO_DICTIONARIES;
   private stopped = false;
 
-  constructor(parts: DataSideParts) {
-    this.parts = parts;
+  constructor(deps: DataSideDeps) {
+    this.deps = deps;
   }
 
   onEvents(events: readonly ControlEvent[]): void {
     this.waiting.push(...events);
-    if (!this.restoring && !this.parts.router.isWithinEntry) this.work();
+    if (!this.restoring && !this.deps.router.isWithinEntry) this.work();
   }
 
   /** Whether the node is reading its first snapshot, and has no state yet. */
   get isReading(): boolean {
-    return this.restoring && this.parts.stateMachine.appliedIndex === 0;
+    return this.restoring && this.deps.stateMachine.appliedIndex === 0;
   }
 
   stop(): void {
@@ -52,11 +52,11 @@ export class DataSide {
   }
 
   private work(): void {
-    const { router } = this.parts;
+    const { router } = this.deps;
     try {
       if (router.isWithinEntry && !this.stopped) this.goOnWithEntry();
       while (!this.restoring && !this.stopped) {
-        if (router.isWithinEntry) return router.nextTurn(() => this.work());
+        if (router.isWithinEntry) return router.nextIteration(() => this.work());
         const event = this.waiting.shift();
         if (event === undefined) return;
         this.onEvent(event);
@@ -72,7 +72,7 @@ export class DataSide {
       if (event.type === 'read-ready' || event.type === 'read-refused') this.onEvent(event);
       else this.waiting.push(event);
     }
-    this.parts.router.goOn();
+    this.deps.router.goOn();
   }
 
   private onEvent(event: ControlEvent): void {
@@ -87,7 +87,7 @@ export class DataSide {
         return; // of those who let requests in
       case 'dictionaries':
         this.dictionaries = event.dictionaries;
-        this.parts.compression?.onDictionaries(event.index, event.dictionaries);
+        this.deps.compression?.onDictionaries(event.index, event.dictionaries);
         return;
       case 'map':
       case 'let-go':
@@ -96,13 +96,13 @@ export class DataSide {
       case 'troubles':
         throw new InvariantViolation('the cluster map and leases are of ecc mode');
       default:
-        this.parts.router.onEvent(event);
+        this.deps.router.onEvent(event);
     }
   }
 
   /** Never rejects. */
   private async restore(file: SnapshotFile, index: number, term: number): Promise<void> {
-    const { stateMachine, files, router, logger } = this.parts;
+    const { stateMachine, files, router, logger } = this.deps;
     const { dictionaries } = this;
     this.restoring = true;
     try {
@@ -125,7 +125,7 @@ export class DataSide {
 
   /** Never rejects. */
   private async cut(): Promise<void> {
-    const { stateMachine, files, logger } = this.parts;
+    const { stateMachine, files, logger } = this.deps;
     const snapshot = stateMachine.store.snapshot();
     try {
       await writeSnapshot({
@@ -135,7 +135,7 @@ export class DataSide {
         files,
         logger,
         isStopped: () => this.stopped,
-        onWritten: (written) => this.parts.onSnapshotWritten(written),
+        onWritten: (written) => this.deps.onSnapshotWritten(written),
       });
     } finally {
       snapshot.release();
@@ -145,6 +145,6 @@ export class DataSide {
   private fail(error: unknown): void {
     if (this.stopped) return;
     this.stopped = true;
-    this.parts.onFailure(error);
+    this.deps.onFailure(error);
   }
 }

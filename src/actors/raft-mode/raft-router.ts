@@ -21,7 +21,7 @@ import { sameRules, type MemoryRules } from '../../store/reclaim/memory-cap.js';
 import { isWrite, type KeyWrite, type KvReply, type KvRequest } from '../../store/requests.js';
 import { isScripted, noScripts, type ScriptEngine } from '../../store/scripts.js';
 import type { StoreStats } from '../../store/store.js';
-import type { KeyNews } from '../../store/watch/key-news.js';
+import type { KeyEventBuffer } from '../../store/watch/key-news.js';
 import type { Compression } from '../compression/compression.js';
 import type { ControlRequests } from '../control/control-options.js';
 import type { ControlEvent } from '../control/events.js';
@@ -29,7 +29,7 @@ import { LongScripts } from '../data/long-scripts.js';
 import { RaftModeClock } from './raft-mode-clock.js';
 import { ReadPath, type PendingRead } from './read-path.js';
 import type { PendingRequest } from '../data/pending-request.js';
-import { lacksNodes, noLeaderError, RequestRouter, type RequestRouterParts } from '../data/request-router.js';
+import { lacksNodes, noLeaderError, RequestRouter, type RequestRouterDeps } from '../data/request-router.js';
 import { ScriptPath, type PendingScript } from './script-path.js';
 import type { StateMachine } from './state-machine.js';
 import type { PieceSizes } from '../data/piece-sizes.js';
@@ -63,7 +63,7 @@ export type RouterEvent = Exclude<
   }
 >;
 
-export interface RouterParts extends RequestRouterParts {
+export interface RouterDeps extends RequestRouterDeps {
   readonly stateMachine: StateMachine;
   /** Wall clock, ms since 1970: the leader's word for what time it is. */
   readonly wallMs: () => number;
@@ -74,7 +74,7 @@ export interface RouterParts extends RequestRouterParts {
   /** Undefined: scripts are refused. */
   readonly scripts?: ScriptEngine | undefined;
   /** That of the store; undefined: nobody hears of keys. */
-  readonly news?: KeyNews;
+  readonly news?: KeyEventBuffer;
   /** How large values are cut; by LIMITS if left out. */
   readonly pieceSizes?: PieceSizes;
   readonly logger: Logger;
@@ -83,7 +83,7 @@ export interface RouterParts extends RequestRouterParts {
 }
 
 /** What this leader has logged for upkeep. Until it is applied there is nothing new to decide, and a log that lags behind is not made longer. */
-interface UpkeepUnderWay {
+interface MaintenanceInProgress {
   readonly ticket: number;
   /** Of the view it was decided in: with another leader it may be lost. */
   readonly term: number;
@@ -93,7 +93,7 @@ interface UpkeepUnderWay {
 
 type Flush = Extract<KvRequest, { readonly type: 'flush' }>;
 
-export class Router extends RequestRouter<RouterParts> {
+export class Router extends RequestRouter<RouterDeps> {
   private readonly writes: WritePath;
   private readonly reads: ReadPath;
   private readonly scripts: ScriptPath | undefined;
@@ -107,32 +107,32 @@ export class Router extends RequestRouter<RouterParts> {
   private reportedApplied = 0;
   /** While a report of what has been applied is to leave by itself. */
   private cancelReport: (() => void) | undefined;
-  private upkeep: UpkeepUnderWay | undefined;
+  private upkeep: MaintenanceInProgress | undefined;
   private flushScheduled = false;
   /** Turns' worth of work that the control side has not taken yet; at most MAX_UNTAKEN. */
   private untaken = 0;
   private stopHousekeeping: () => void = () => undefined;
 
-  constructor(parts: RouterParts) {
-    super(parts, HOUSEKEEPING_MS);
-    this.clock = new RaftModeClock(parts.stateMachine.store, {
-      wallMs: parts.wallMs,
-      monotonicMs: () => parts.scheduler.nowMs(),
+  constructor(deps: RouterDeps) {
+    super(deps, HOUSEKEEPING_MS);
+    this.clock = new RaftModeClock(deps.stateMachine.store, {
+      wallMs: deps.wallMs,
+      monotonicMs: () => deps.scheduler.nowMs(),
       mayLogOffset: () => (this.view?.clusterVersion ?? 0) >= CLOCK_OFFSET_CLUSTER_VERSION,
     });
-    const { store } = parts.stateMachine;
-    const pack = (write: KeyWrite): KeyWrite => parts.compression?.writes.of(write) ?? write;
-    this.writes = new WritePath(parts.pieceSizes, pack, (request, reply) =>
-      parts.news?.onWrite(request, reply, store.timeMs - store.clockOffsetMs),
+    const { store } = deps.stateMachine;
+    const pack = (write: KeyWrite): KeyWrite => deps.compression?.writes.of(write) ?? write;
+    this.writes = new WritePath(deps.pieceSizes, pack, (request, reply) =>
+      deps.news?.onWrite(request, reply, store.timeMs - store.clockOffsetMs),
     );
     this.reads = new ReadPath((read) => this.answer(read));
-    const { scripts: engine, stateMachine } = parts;
+    const { scripts: engine, stateMachine } = deps;
     this.scripts =
       engine &&
       new ScriptPath({
         engine,
         read: (read) => stateMachine.store.read(read, this.readTimeMs()),
-        long: new LongScripts(parts.scheduler, () => this.flushLater()),
+        long: new LongScripts(deps.scheduler, () => this.flushLater()),
         nextIndex: () => stateMachine.appliedIndex + 1,
         knowsCollections: () => stateMachine.store.memoryRules.knowsCollections === true,
         propose: (request, timeoutMs, caller) => {
@@ -144,7 +144,7 @@ export class Router extends RequestRouter<RouterParts> {
   }
 
   get appliedIndex(): number {
-    return this.parts.stateMachine.appliedIndex;
+    return this.deps.stateMachine.appliedIndex;
   }
 
   /** An entry takes several turns: `goOn` has to be called until that is over, and no event but those about reads may come meanwhile. */
@@ -153,7 +153,7 @@ export class Router extends RequestRouter<RouterParts> {
   }
 
   get storeStats(): StoreStats {
-    return this.parts.stateMachine.store.stats();
+    return this.deps.stateMachine.store.stats();
   }
 
   /** Why this node cannot serve now; undefined when it can. */
@@ -177,7 +177,7 @@ export class Router extends RequestRouter<RouterParts> {
   prepareToForward(): void {
     const { view } = this;
     for (const { raftId, clientAddress } of view?.members ?? []) {
-      if (raftId !== view?.raftId && clientAddress !== '') this.parts.forwarder.prepare?.(clientAddress);
+      if (raftId !== view?.raftId && clientAddress !== '') this.deps.forwarder.prepare?.(clientAddress);
     }
   }
 
@@ -233,15 +233,15 @@ export class Router extends RequestRouter<RouterParts> {
 
   /** The state has been replaced by that of a snapshot. */
   onRestored(): void {
-    const { appliedIndex } = this.parts.stateMachine;
+    const { appliedIndex } = this.deps.stateMachine;
     this.writes.onRestored(appliedIndex);
     this.onAppliedUpTo(appliedIndex);
     this.flushLater();
   }
 
   /** For whoever calls `goOn`: requests and answers have their turn in between. */
-  nextTurn(task: () => void): void {
-    this.parts.scheduler.nextTurn(task);
+  nextIteration(task: () => void): void {
+    this.deps.scheduler.nextIteration(task);
   }
 
   goOn(): void {
@@ -249,7 +249,7 @@ export class Router extends RequestRouter<RouterParts> {
   }
 
   private apply(entries: readonly Entry[]): void {
-    const { stateMachine } = this.parts;
+    const { stateMachine } = this.deps;
     this.unapplied = [];
     for (const [place, entry] of entries.entries()) {
       if (stateMachine.work(entry)) {
@@ -258,10 +258,10 @@ export class Router extends RequestRouter<RouterParts> {
       }
       const replies = stateMachine.apply(entry);
       this.writes.onApplied(entry.index, entry.term, replies);
-      this.parts.news?.onApplied(this.ownTerms.has(entry.term));
+      this.deps.news?.onApplied(this.ownTerms.has(entry.term));
     }
     for (const term of this.ownTerms) if (term < stateMachine.appliedTerm) this.ownTerms.delete(term);
-    this.parts.compression?.onApplied(stateMachine.appliedIndex);
+    this.deps.compression?.onApplied(stateMachine.appliedIndex);
     this.onAppliedUpTo(stateMachine.appliedIndex);
     this.flushLater();
   }
@@ -300,7 +300,7 @@ export class Router extends RequestRouter<RouterParts> {
   /** Other databases may have keys that stay: then a step removes some, and tells where the next one begins. Never rejects. */
   private async flushInSteps(pending: PendingRequest, request: Flush): Promise<void> {
     let removed = 0;
-    pending.exposed = true;
+    pending.mayHaveApplied = true;
     try {
       for (let step = request; ;) {
         const reply = await this.logged(step, pending);
@@ -319,7 +319,7 @@ export class Router extends RequestRouter<RouterParts> {
 
   /** What a write is answered that is a part of what `whole` asks for. */
   private logged(write: Flush, whole: PendingRequest): Promise<KvReply> {
-    const timeoutMs = Math.max(1, whole.deadlineMs - this.parts.scheduler.nowMs());
+    const timeoutMs = Math.max(1, whole.deadlineMs - this.deps.scheduler.nowMs());
     return answerTo((caller) => {
       const pending = this.pending.accept(write, timeoutMs, whole.forwarded, caller);
       if (pending === undefined) return;
@@ -345,7 +345,7 @@ export class Router extends RequestRouter<RouterParts> {
   private flushLater(): void {
     if (this.flushScheduled) return;
     this.flushScheduled = true;
-    this.parts.scheduler.whenGathered(() => {
+    this.deps.scheduler.whenGathered(() => {
       this.flushScheduled = false;
       this.flush();
     });
@@ -353,7 +353,7 @@ export class Router extends RequestRouter<RouterParts> {
 
   private flush(): void {
     if (this.untaken >= MAX_UNTAKEN) return;
-    const { stateMachine, scheduler } = this.parts;
+    const { stateMachine, scheduler } = this.deps;
     const proposals = this.leads() ? this.takeProposals() : this.rerouteWrites();
     const question = this.reads.takeQuestion(scheduler.nowMs());
     const applied = stateMachine.appliedIndex;
@@ -366,7 +366,7 @@ export class Router extends RequestRouter<RouterParts> {
     const { scripts, writes } = this;
     // Until it has taken over, a leader knows neither the clock offset (I34) nor which dictionaries the log has dropped (I22).
     if (!this.hasTakenOver || writes.isHeldUp || this.isWithinEntry) return [];
-    if (scripts?.isOvertaken === true && (writes.isUnderWay || this.upkeep !== undefined)) return [];
+    if (scripts?.isOvertaken === true && (writes.isInProgress || this.upkeep !== undefined)) return [];
     const now = this.leaderTime();
     scripts?.run(now);
     return writes.takeProposals(() => this.batchHeader(now));
@@ -374,7 +374,7 @@ export class Router extends RequestRouter<RouterParts> {
 
   /** Nobody waits for it: it travels with the next requests, if they come soon. */
   private reportAppliedLater(): void {
-    const { scheduler, stateMachine } = this.parts;
+    const { scheduler, stateMachine } = this.deps;
     if (this.cancelReport !== undefined || stateMachine.appliedIndex === this.reportedApplied) return;
     this.cancelReport = scheduler.after(REPORT_MS, () => {
       this.cancelReport = undefined;
@@ -387,7 +387,7 @@ export class Router extends RequestRouter<RouterParts> {
 
   private submit(requests: ControlRequests): void {
     this.untaken++;
-    this.parts.submit(requests, () => {
+    this.deps.submit(requests, () => {
       if (this.untaken-- === MAX_UNTAKEN) this.flushLater();
     });
   }
@@ -401,14 +401,14 @@ export class Router extends RequestRouter<RouterParts> {
 
   private answer(read: PendingRead): void {
     if (read.settled) return;
-    const reply = this.parts.stateMachine.store.read(read.request, this.readTimeMs());
+    const reply = this.deps.stateMachine.store.read(read.request, this.readTimeMs());
     read.done(this.writes.misses.answer(read.request, reply));
   }
 
   private keepHouse(): void {
-    this.stopHousekeeping = this.parts.scheduler.after(HOUSEKEEPING_MS, () => {
+    this.stopHousekeeping = this.deps.scheduler.after(HOUSEKEEPING_MS, () => {
       this.keepHouse();
-      const unanswered = this.reads.takeUnanswered(this.parts.scheduler.nowMs() - READ_RETRY_MS);
+      const unanswered = this.reads.takeUnanswered(this.deps.scheduler.nowMs() - READ_RETRY_MS);
       for (const read of unanswered) this.route(read);
       // Refused by a leader that is still there, as it does for a moment before it hands over: no view will tell of that.
       if (this.leads() || this.leaderAddress() !== undefined) this.unpark();
@@ -420,11 +420,11 @@ export class Router extends RequestRouter<RouterParts> {
 
   /** Expiry is a decision of the leader's clock that goes through the log (docs/replication.md, I2), and so is the memory cap. */
   private maybeProposeUpkeep(): void {
-    const repacking = this.parts.compression?.repacking;
+    const repacking = this.deps.compression?.repacking;
     if (!this.leads()) return repacking?.onFollowing();
     if (!this.hasTakenOver) return;
     if (this.upkeep !== undefined || this.untaken >= MAX_UNTAKEN || this.writes.isHeldUp || this.isWithinEntry) return;
-    const { store } = this.parts.stateMachine;
+    const { store } = this.deps.stateMachine;
     const now = this.leaderTime();
     const isDue = this.clock.isEntryDue(now) || !sameRules(store.memoryRules, this.memoryRules);
     const repacked = repacking?.next();
@@ -436,7 +436,7 @@ export class Router extends RequestRouter<RouterParts> {
 
   /** Replicas decide alike, so what this node knows alone goes into the log before anything is decided on it. */
   private batchHeader({ timeMs, clockOffsetMs }: LogTime): BatchHeader {
-    const { store } = this.parts.stateMachine;
+    const { store } = this.deps.stateMachine;
     const { memoryRules } = this;
     return {
       timeMs,
@@ -448,7 +448,7 @@ export class Router extends RequestRouter<RouterParts> {
 
   /** For all replicas, as far as every release among them knows it. */
   private get memoryRules(): MemoryRules {
-    const { maxBytes, policy } = this.parts.memoryRules;
+    const { maxBytes, policy } = this.deps.memoryRules;
     const version = this.view?.clusterVersion ?? 0;
     return {
       maxBytes,
@@ -460,7 +460,7 @@ export class Router extends RequestRouter<RouterParts> {
 
   /** Only for a leader that has taken over. */
   private leaderTime(): LogTime {
-    return this.clock.ofLeader(this.parts.stateMachine.appliedTerm);
+    return this.clock.ofLeader(this.deps.stateMachine.appliedTerm);
   }
 
   /** The log time from which reads count remaining TTLs. */
@@ -474,7 +474,7 @@ export class Router extends RequestRouter<RouterParts> {
 
   /** Everything has been applied here that leaders before this one have logged. */
   private get hasTakenOver(): boolean {
-    return this.leads() && this.view?.term === this.parts.stateMachine.appliedTerm;
+    return this.leads() && this.view?.term === this.deps.stateMachine.appliedTerm;
   }
 
   private leaderAddress(): string | undefined {

@@ -18,7 +18,7 @@ import type { PendingRequest } from '../data/pending-request.js';
 
 export type PendingScript = PendingRequest<ScriptedTransaction>;
 
-export interface ScriptPathParts {
+export interface ScriptPathDeps {
   readonly engine: ScriptEngine;
   readonly long: LongScripts;
   /** Of the entry that will be applied next. */
@@ -42,7 +42,7 @@ interface Group {
 const MOST_TOGETHER = 256;
 
 export class ScriptPath {
-  private readonly parts: ScriptPathParts;
+  private readonly deps: ScriptPathDeps;
   private waiting: PendingScript[] = [];
   /** Keys of scripts whose transaction is under way. */
   private readonly busy = new Set<string>();
@@ -50,13 +50,13 @@ export class ScriptPath {
   /** Scripts whose common transaction was refused. Each gets one of its own, so that a producer does not fail a consumer. */
   private readonly separated = new WeakSet<PendingScript>();
 
-  constructor(parts: ScriptPathParts) {
-    this.parts = parts;
+  constructor(deps: ScriptPathDeps) {
+    this.deps = deps;
   }
 
   /** Somebody else has written to the keys of a script meanwhile. It runs next when nothing is under way, so that this ends. */
   get isOvertaken(): boolean {
-    return (this.overtaken || this.parts.long.isReady) && this.waiting.length > 0;
+    return (this.overtaken || this.deps.long.isReady) && this.waiting.length > 0;
   }
 
   add(pending: PendingScript): void {
@@ -65,7 +65,7 @@ export class ScriptPath {
 
   /** Takes back everything that is not under way. */
   takeWaiting(): PendingScript[] {
-    this.parts.long.drop();
+    this.deps.long.drop();
     return this.waiting.splice(0);
   }
 
@@ -80,7 +80,7 @@ export class ScriptPath {
 
   /** Whether what a long script has done has been proposed. */
   private goOnWithLong({ timeMs, clockOffsetMs }: LogTime): boolean {
-    const { engine, read, long } = this.parts;
+    const { engine, read, long } = this.deps;
     const pending = this.waiting.find(
       ({ request, settled }) => isLongScript(request) && !settled && !long.holdsUp(request),
     );
@@ -91,18 +91,18 @@ export class ScriptPath {
     );
     if (done === undefined) return false;
     this.waiting = this.waiting.filter((each) => each !== pending);
-    const { told, unchanged, requests, events = [], mayUseReserve } = done;
+    const { encodedReply, unchanged, requests, events = [], mayUseReserve } = done;
     const write = {
       type: 'transaction',
       key: request.key,
       unchanged,
       ...withLastDeletes(requests),
       events,
-      atIndex: this.parts.nextIndex(),
+      atIndex: this.deps.nextIndex(),
       ...(mayUseReserve && { mayUseReserve }),
     } as const;
     this.propose({ keys: new Set(keysOf(pending)), scripts: [pending] }, write, [
-      { type: 'transaction', replies: [], told },
+      { type: 'transaction', replies: [], encodedReply },
     ]);
     return true;
   }
@@ -115,7 +115,7 @@ export class ScriptPath {
     const heldUp = new Set<string>();
     for (const pending of this.waiting) {
       if (pending.settled) continue;
-      if (isLongScript(pending.request) || this.parts.long.holdsUp(pending.request)) {
+      if (isLongScript(pending.request) || this.deps.long.holdsUp(pending.request)) {
         left.push(pending);
         continue;
       }
@@ -142,14 +142,14 @@ export class ScriptPath {
   }
 
   private runTogether({ keys, scripts }: Group, wallMs: number): void {
-    const { engine, read } = this.parts;
-    engine.begin(read, wallMs, undefined, this.parts.knowsCollections());
+    const { engine, read } = this.deps;
+    engine.begin(read, wallMs, undefined, this.deps.knowsCollections());
     const answers: KvReply[] = [];
     const events: KeyEvent[] = [];
     let mayUseReserve = true;
     for (const [place, pending] of scripts.entries()) {
       const answer = engine.run(pending.request.script, pending.request.requests);
-      const reply: KvReply = { type: 'transaction', replies: [], told: answer.told };
+      const reply: KvReply = { type: 'transaction', replies: [], encodedReply: answer.encodedReply };
       if (answer.isStopped) {
         pending.done(reply);
         return this.runTogether({ keys, scripts: scripts.toSpliced(place, 1) }, wallMs);
@@ -176,14 +176,14 @@ export class ScriptPath {
     };
     if (request.unchanged.length === 0) return settle((pending, place) => pending.done(answers[place]!));
     for (const key of keys) this.busy.add(key);
-    for (const pending of scripts) pending.exposed = true;
+    for (const pending of scripts) pending.mayHaveApplied = true;
     const timeoutMs = Math.max(...scripts.map((pending) => pending.timeoutMs));
-    this.parts.propose(request, timeoutMs, {
+    this.deps.propose(request, timeoutMs, {
       onReply: (reply) => {
         const isDone = reply.type === 'transaction' && reply.replies !== null;
         settle((pending, place) => {
           if (isDone) pending.done(answers[place]!);
-          else pending.exposed = false;
+          else pending.mayHaveApplied = false;
         });
         if (isDone) return;
         this.overtaken = true;
@@ -193,7 +193,7 @@ export class ScriptPath {
         const isForSize = error.code === 'STORE_FULL' || error.code === 'VALUE_TOO_LARGE';
         if (!isForSize || scripts.length === 1) return settle((pending) => pending.failed(error));
         settle((pending) => {
-          pending.exposed = false;
+          pending.mayHaveApplied = false;
           this.separated.add(pending);
         });
         this.waiting.unshift(...scripts);

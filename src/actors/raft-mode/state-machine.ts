@@ -55,13 +55,13 @@ export class StateMachine {
 
   /** Does as much of the next entry as fits a turn. False: nothing is left for `apply` but to say so. Throws as that does. */
   work(entry: Entry): boolean {
-    return this.begin(entry).deletes?.carryOut(this.store, DELETES_A_TURN) === true;
+    return this.begin(entry).deletes?.execute(this.store, DELETES_A_TURN) === true;
   }
 
   /** The replies of the entry's writes, undefined for pieces of a large value. Throws MalformedBytes for a committed entry that cannot be read. */
   apply(entry: Entry): Replies {
     const { replies, deletes } = this.begin(entry);
-    deletes?.carryOut(this.store, Infinity);
+    deletes?.execute(this.store, Infinity);
     this.begun = undefined;
     this.applied = entry.index;
     this.appliedEntryTerm = entry.term;

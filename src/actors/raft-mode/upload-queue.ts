@@ -17,7 +17,7 @@ export interface Upload {
   /** Bytes that have been proposed. */
   proposedBytes: number;
   /** Of these, not applied yet. */
-  underWayBytes: number;
+  inFlightBytes: number;
 }
 
 export type UploadStep =
@@ -45,7 +45,7 @@ export class UploadQueue {
   /** False when the value is not large: then it is none for this queue. */
   maybeAdd(pending: PendingRequest): boolean {
     if (!isLarge(pending, this.sizes.largeValueBytes)) return false;
-    this.uploads.push({ number: this.nextNumber++, pending, proposedBytes: 0, underWayBytes: 0 });
+    this.uploads.push({ number: this.nextNumber++, pending, proposedBytes: 0, inFlightBytes: 0 });
     return true;
   }
 
@@ -73,15 +73,15 @@ export class UploadQueue {
     const { request } = pending;
     if (proposedBytes === request.value.length) {
       // A piece that the log does not take has to be proposed again before the end.
-      if (upload.underWayBytes > 0) return undefined;
+      if (upload.inFlightBytes > 0) return undefined;
       this.uploads.shift();
       const write = { ...request, value: EMPTY_BYTES };
       return { type: 'finish', upload, write: { type: 'finish', upload: number, totalBytes: proposedBytes, write } };
     }
     const bytes = request.value.subarray(proposedBytes, proposedBytes + this.sizes.pieceBytes);
-    if (upload.underWayBytes + bytes.length > this.sizes.maxUnderWayBytes) return undefined;
+    if (upload.inFlightBytes + bytes.length > this.sizes.maxInFlightBytes) return undefined;
     upload.proposedBytes += bytes.length;
-    upload.underWayBytes += bytes.length;
+    upload.inFlightBytes += bytes.length;
     const { key } = request;
     const write = {
       type: 'piece',
@@ -95,7 +95,7 @@ export class UploadQueue {
   }
 
   onApplied(upload: Upload, bytes: number): void {
-    upload.underWayBytes -= bytes;
+    upload.inFlightBytes -= bytes;
   }
 
   /**
@@ -105,7 +105,7 @@ export class UploadQueue {
   onHeldUp(step: UploadStep): void {
     switch (step.type) {
       case 'piece':
-        step.upload.underWayBytes -= step.bytes;
+        step.upload.inFlightBytes -= step.bytes;
         step.upload.proposedBytes = Math.min(step.upload.proposedBytes, step.at);
         return;
       case 'finish':

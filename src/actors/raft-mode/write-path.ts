@@ -96,14 +96,14 @@ export class WritePath {
   }
 
   /** Whether something is proposed in this term that is not applied yet. */
-  get isUnderWay(): boolean {
+  get isInProgress(): boolean {
     if (this.proposed.size > 0) return true;
     return [...this.awaited.values()].some((entries) => entries.some(({ term }) => term === this.noted.era));
   }
 
   /** Nothing is proposed behind the deletes of a long script until they are applied: reads would have to wait for it, and so for them. */
   get isHeldUp(): boolean {
-    return (this.isLastLong &&= this.isUnderWay);
+    return (this.isLastLong &&= this.isInProgress);
   }
 
   /** Takes back everything that has not been handed out as a proposal. */
@@ -121,7 +121,7 @@ export class WritePath {
     const cut = (): void => {
       if (batch.length === 0) return;
       const ticket = this.nextTicket++;
-      for (const write of batch) write.exposed = true;
+      for (const write of batch) write.mayHaveApplied = true;
       this.proposed.set(ticket, { writes: batch });
       const writes = batch.map(({ request }) => this.asLogged(this.noted.settle(request)));
       proposals.push({ ticket, data: encodeWriteBatch({ writes, ...header() }) });
@@ -179,7 +179,7 @@ export class WritePath {
   onNotProposed(ticket: number, reason: DropReason): readonly PendingWrite[] {
     const { writes: batch = [], step } = this.proposed.get(ticket) ?? {};
     this.proposed.delete(ticket);
-    for (const write of batch) write.exposed = false;
+    for (const write of batch) write.mayHaveApplied = false;
     if (step !== undefined) {
       if (reason !== 'uncommitted-limit') return this.uploads.onRefused(step);
       this.uploads.onHeldUp(step);
@@ -242,7 +242,7 @@ function proposedBy(step: UploadStep): Proposed {
     case 'piece':
       return { writes: [], step };
     case 'finish':
-      step.upload.pending.exposed = true;
+      step.upload.pending.mayHaveApplied = true;
       return { writes: [step.upload.pending], step };
     case 'drop':
       return { writes: [], step };

@@ -9,7 +9,7 @@ import type { Scheduler } from '../runtime/scheduler.js';
 import type { DegradedReads } from './degraded-reads.js';
 import type { Replica } from '../ecc/replica.js';
 
-export interface BackgroundRebuildParts {
+export interface BackgroundRebuildDeps {
   readonly group: number;
   /** Data positions. */
   readonly k: number;
@@ -25,7 +25,7 @@ export interface BackgroundRebuildParts {
 const AGAIN_MS = 5_000;
 
 export class BackgroundRebuild {
-  private readonly parts: BackgroundRebuildParts;
+  private readonly deps: BackgroundRebuildDeps;
   /** By position: since when this node acts for its holder. */
   private readonly actingSinceMs = new Map<number, number>();
   /** By position: segments up to this number have been looked at. */
@@ -33,20 +33,20 @@ export class BackgroundRebuild {
   private pausedUntilMs = 0;
   private isRunning = false;
 
-  constructor(parts: BackgroundRebuildParts) {
-    this.parts = parts;
+  constructor(deps: BackgroundRebuildDeps) {
+    this.deps = deps;
   }
 
   /** Whether this node acts for a holder that has been away for long: then it may use what memory is free. */
-  get isUnderWay(): boolean {
-    const { scheduler, delayMs } = this.parts;
+  get isInProgress(): boolean {
+    const { scheduler, delayMs } = this.deps;
     const nowMs = scheduler.nowMs();
     return delayMs > 0 && [...this.actingSinceMs.values()].some((sinceMs) => nowMs - sinceMs >= delayMs);
   }
 
   /** Every few milliseconds. */
   tick(): void {
-    const { replica, k, scheduler } = this.parts;
+    const { replica, k, scheduler } = this.deps;
     const nowMs = scheduler.nowMs();
     for (let position = 0; position < k; position++) {
       const isActing = replica.parity !== undefined && replica.primary(position)?.serving === true;
@@ -55,11 +55,11 @@ export class BackgroundRebuild {
         this.looked.delete(position);
       } else if (!this.actingSinceMs.has(position)) this.actingSinceMs.set(position, nowMs);
     }
-    if (!this.isRunning && this.isUnderWay && nowMs >= this.pausedUntilMs) this.goOn();
+    if (!this.isRunning && this.isInProgress && nowMs >= this.pausedUntilMs) this.goOn();
   }
 
   private goOn(): void {
-    const { reads, scheduler, logger, group } = this.parts;
+    const { reads, scheduler, logger, group } = this.deps;
     const next = reads.isBusy ? undefined : this.next();
     if (next === undefined) return;
     const { position, number } = next;
@@ -71,7 +71,7 @@ export class BackgroundRebuild {
     reads.rebuild(position, [number], 'patient').then(
       () => {
         this.isRunning = false;
-        scheduler.nextTurn(() => this.tick());
+        scheduler.nextIteration(() => this.tick());
       },
       (error: unknown) => {
         this.isRunning = false;
@@ -82,13 +82,13 @@ export class BackgroundRebuild {
   }
 
   private pauseBefore(position: number, number: number): void {
-    this.pausedUntilMs = this.parts.scheduler.nowMs() + AGAIN_MS;
+    this.pausedUntilMs = this.deps.scheduler.nowMs() + AGAIN_MS;
     if (this.looked.get(position) === number) this.looked.set(position, number - 1);
   }
 
   /** The next segment that is not here, of a holder that has been away for long. */
   private next(): { readonly position: number; readonly number: number; readonly bytes: number } | undefined {
-    const { replica, scheduler, delayMs } = this.parts;
+    const { replica, scheduler, delayMs } = this.deps;
     for (const [position, sinceMs] of this.actingSinceMs) {
       const table = replica.state(position)?.store.table;
       if (table === undefined || scheduler.nowMs() - sinceMs < delayMs || table.droppedCount === 0) continue;

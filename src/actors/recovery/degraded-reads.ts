@@ -16,13 +16,13 @@ import type { Segment } from '../../store/segment.js';
 import type { SegmentRebuilder } from '../ecc/ports.js';
 import type { Replica } from '../ecc/replica.js';
 import type { Scheduler } from '../runtime/scheduler.js';
-import type { Haste, RebuildScheduler, RebuildTurn } from './rebuild-scheduler.js';
+import type { RebuildPriority, RebuildScheduler, RebuildPermit } from './rebuild-scheduler.js';
 import { type SegmentSolver, TriedPlans } from './segment-solver.js';
 import type { ShardBuffers } from './shard-buffers.js';
 import type { ShardFetcher } from './shard-fetcher.js';
 import { ShardSet } from './shard-set.js';
 
-export interface DegradedReadsParts {
+export interface DegradedReadsDeps {
   readonly self: NodeId;
   readonly group: number;
   /** Data positions: as many shards make a segment. */
@@ -57,34 +57,34 @@ type Outcome = 'done' | 'undetermined';
 export type Verdict = 'here' | 'undecodable' | 'unclear';
 
 export class DegradedReads implements SegmentRebuilder {
-  private readonly parts: DegradedReadsParts;
+  private readonly deps: DegradedReadsDeps;
   private readonly cache: RebuiltCache;
-  private readonly underWay = new Map<string, RebuildTurn>();
+  private readonly inProgress = new Map<string, RebuildPermit>();
 
-  constructor(parts: DegradedReadsParts) {
-    this.parts = parts;
-    const { memory, cacheBytes, replica } = parts;
+  constructor(deps: DegradedReadsDeps) {
+    this.deps = deps;
+    const { memory, cacheBytes, replica } = deps;
     // What others need goes before what is only a cache; the last segment may be asked for again at once, by a page or a batch.
     const mostBytes = (): number => {
       if (!memory.isShort) return cacheBytes?.() ?? REBUILT_BYTES;
-      return memory.hasRoom(0) ? memory.unitBytes : 0;
+      return memory.hasSpace(0) ? memory.unitBytes : 0;
     };
     this.cache = new RebuiltCache(mostBytes, () => replica.onStoreChanged());
   }
 
   /** Whether anybody waits for a segment. */
   get isBusy(): boolean {
-    return this.underWay.size > 0;
+    return this.inProgress.size > 0;
   }
 
   /** Whether a segment of so many bytes can be kept without another one giving way. */
   mayKeep(bytes: number): boolean {
-    return this.cache.hasRoomFor(bytes) && this.parts.memory.hasRoomToSpare(bytes);
+    return this.cache.hasSpaceFor(bytes) && this.deps.memory.hasSpareMemory(bytes);
   }
 
   /** Counts what this node has sealed and folded itself as an acting primary, so that it gives way as well. */
   adoptFolded(position: number): void {
-    const { replica } = this.parts;
+    const { replica } = this.deps;
     const table = replica.state(position)?.store.table;
     if (table === undefined || replica.parity === undefined) return;
     for (const segment of table.all()) {
@@ -92,18 +92,18 @@ export class DegradedReads implements SegmentRebuilder {
       if (state !== 'sealed' || !isRaw || !replica.parity.has(position, number, checksum)) continue;
       this.cache.add(`${position}/${number}`, table, segment);
     }
-    this.cache.makeRoom();
+    this.cache.makeSpace();
   }
 
-  async rebuild(position: number, numbers: readonly number[], haste: Haste = 'urgent'): Promise<void> {
+  async rebuild(position: number, numbers: readonly number[], priority: RebuildPriority = 'urgent'): Promise<void> {
     const names = numbers.map((number) => `${position}/${number}`);
     const unpin = this.cache.pin(names);
     try {
       const missing = numbers.filter((number) => this.missing(position, number) !== undefined);
-      await Promise.all(missing.map((number) => this.shared(position, number, haste)));
+      await Promise.all(missing.map((number) => this.shared(position, number, priority)));
     } finally {
       // Whoever waited goes on in this turn.
-      this.parts.scheduler.nextTurn(unpin);
+      this.deps.scheduler.nextIteration(unpin);
     }
   }
 
@@ -114,7 +114,7 @@ export class DegradedReads implements SegmentRebuilder {
   async judge(position: number, number: number, isHeld: (position: number) => boolean): Promise<Verdict> {
     const segment = this.missing(position, number);
     if (segment === undefined) return 'here';
-    const { replica, questions } = this.parts;
+    const { replica, questions } = this.deps;
     const { epoch } = replica;
     const answered = new Set<NodeId>();
     const haveAll = (): boolean => questions.isAnsweredBy(answered);
@@ -138,32 +138,32 @@ export class DegradedReads implements SegmentRebuilder {
     });
   }
 
-  private shared(position: number, number: number, haste: Haste): Promise<void> {
+  private shared(position: number, number: number, priority: RebuildPriority): Promise<void> {
     const name = `${position}/${number}`;
-    const known = this.underWay.get(name);
+    const known = this.inProgress.get(name);
     if (known !== undefined) {
-      if (haste === 'urgent') known.hurry();
+      if (priority === 'urgent') known.prioritize();
       return known.done;
     }
-    const { done, hurry } = this.parts.turns.run((begun) => this.persist(position, number, begun), haste);
-    const turn = { done: done.finally(() => this.underWay.delete(name)), hurry };
-    this.underWay.set(name, turn);
+    const { done, prioritize } = this.deps.turns.run((begun) => this.persist(position, number, begun), priority);
+    const turn = { done: done.finally(() => this.inProgress.delete(name)), prioritize };
+    this.inProgress.set(name, turn);
     return turn.done;
   }
 
   /** Asks until the segment is here, or needed no more. */
-  private async persist(position: number, number: number, haste: Haste): Promise<void> {
-    const { questions, scheduler, group } = this.parts;
+  private async persist(position: number, number: number, priority: RebuildPriority): Promise<void> {
+    const { questions, scheduler, group } = this.deps;
     const startedAtMs = scheduler.nowMs();
     for (;;) {
       const segment = this.missing(position, number);
       if (segment === undefined) return;
       if (questions.isStopped) throw new DcacheError('SHUTTING_DOWN', 'this node is stopping; ask another one');
-      if ((await this.ask(position, segment, haste)) === 'done') return;
-      const hopeless = this.parts.hopeless?.();
+      if ((await this.ask(position, segment, priority)) === 'done') return;
+      const hopeless = this.deps.hopeless?.();
       if (hopeless !== undefined) throw hopeless;
       if (scheduler.nowMs() - startedAtMs >= GIVE_UP_MS) {
-        this.parts.onGivenUp?.(position, segment);
+        this.deps.onGivenUp?.(position, segment);
         const told = `the ${questions.members + 1} nodes of group ${group} that are in sync have too little of stripe ${number}`;
         const wayOut = 'if it stays so, `dcache cluster recover --explain` says what can be done';
         throw new DcacheError('ECC_UNDECODABLE', `${told}, or it is damaged; try again in a moment, and ${wayOut}`);
@@ -173,17 +173,17 @@ export class DegradedReads implements SegmentRebuilder {
 
   /** The segment, if it is still one that was sealed and whose bytes are not here: folded and dropped, or found damaged. */
   private missing(position: number, number: number): Segment | undefined {
-    const segment = this.parts.replica.state(position)?.store.table.maybe(number);
+    const segment = this.deps.replica.state(position)?.store.table.maybe(number);
     return segment?.state === 'sealed' && !segment.isRaw ? segment : undefined;
   }
 
   /** One round: what everybody has, until the segment can be made of it. */
-  private async ask(position: number, segment: Segment, haste: Haste): Promise<Outcome> {
-    const { questions, k } = this.parts;
+  private async ask(position: number, segment: Segment, priority: RebuildPriority): Promise<Outcome> {
+    const { questions, k } = this.deps;
     return this.withView(segment, async (view) => {
       const { data, parities } = view.offers;
       const enough = Math.max(1, k - data.length - parities.length);
-      const attempt = this.attempt(position, segment, view, new TriedPlans(haste));
+      const attempt = this.attempt(position, segment, view, new TriedPlans(priority));
       const bytes = await questions.ask(segment.number, view, attempt, () => undefined, enough);
       if (bytes === undefined) return 'undetermined';
       this.giveBack(position, segment, bytes);
@@ -196,7 +196,7 @@ export class DegradedReads implements SegmentRebuilder {
     { number, sizeBytes }: Segment,
     use: (view: ShardSet) => Promise<Result>,
   ): Promise<Result> {
-    const { replica, self, buffers } = this.parts;
+    const { replica, self, buffers } = this.deps;
     const view = new ShardSet(sizeBytes, replica.shardsOf(number), self, buffers);
     try {
       return await use(view);
@@ -214,18 +214,18 @@ export class DegradedReads implements SegmentRebuilder {
   ): () => Promise<Uint8Array | undefined> {
     const { number, length, checksum } = segment;
     const wanted = { position, number, checksum, length };
-    return () => this.parts.solver.solve(view, wanted, tried);
+    return () => this.deps.solver.solve(view, wanted, tried);
   }
 
   /** @param bytes copied */
   private giveBack(position: number, segment: Segment, bytes: Uint8Array): void {
-    const { replica } = this.parts;
+    const { replica } = this.deps;
     const { number, checksum } = segment;
     const store = replica.state(position)?.store;
     // It may have been released, or the role been lost, while the codec was at work.
     if (store?.table.maybe(number) !== segment || this.missing(position, number) === undefined) return;
     store.restoreBytes(number, bytes);
-    this.parts.onRebuilt?.();
+    this.deps.onRebuilt?.();
     replica.parity?.refold(position, number, bytes, checksum);
     // At a data holder the segment is its shard, which stays.
     if (replica.parity !== undefined) this.cache.add(`${position}/${number}`, store.table, segment);
@@ -261,7 +261,7 @@ class RebuiltCache {
   }
 
   /** Whether `bytes` more can be kept without anything giving way. */
-  hasRoomFor(bytes: number): boolean {
+  hasSpaceFor(bytes: number): boolean {
     return this.heldBytes + bytes <= this.maxBytes();
   }
 
@@ -274,7 +274,7 @@ class RebuiltCache {
         if (left > 0) this.pins.set(name, left);
         else this.pins.delete(name);
       }
-      this.makeRoom();
+      this.makeSpace();
     };
   }
 
@@ -285,11 +285,11 @@ class RebuiltCache {
     const bytes = segment.heldBytes;
     this.entries.set(name, { table, segment, bytes });
     this.heldBytes += bytes;
-    this.makeRoom();
+    this.makeSpace();
   }
 
   /** Lets go of the oldest segments beyond what may be held. */
-  makeRoom(): void {
+  makeSpace(): void {
     const maxBytes = this.maxBytes();
     if (this.heldBytes <= maxBytes) return;
     for (const [name, { table, segment }] of [...this.entries]) {

@@ -23,7 +23,7 @@ import type { SegmentTable } from '../../store/segment-table.js';
 import type { DegradedReads } from './degraded-reads.js';
 import type { LedPartition, Replica } from '../ecc/replica.js';
 
-export interface LossSweepParts {
+export interface LossSweepDeps {
   readonly k: number;
   readonly replica: Pick<Replica, 'state' | 'parity' | 'epoch'>;
   readonly reads: Pick<DegradedReads, 'judge'>;
@@ -59,7 +59,7 @@ interface Suspicion extends Suspect {
 }
 
 export class LossSweep {
-  private readonly parts: LossSweepParts;
+  private readonly deps: LossSweepDeps;
   private group: Group | undefined;
   /** By position; of this epoch. */
   private suspicions = new Map<number, readonly Suspicion[]>();
@@ -68,8 +68,8 @@ export class LossSweep {
   private isRunning = false;
   private nextRoundMs = 0;
 
-  constructor(parts: LossSweepParts) {
-    this.parts = parts;
+  constructor(deps: LossSweepDeps) {
+    this.deps = deps;
   }
 
   onGroup(group: Group): void {
@@ -91,7 +91,7 @@ export class LossSweep {
   /** To be called every few milliseconds. */
   maybeRun(): void {
     const { group } = this;
-    const { nowMs, logger } = this.parts;
+    const { nowMs, logger } = this.deps;
     if (group === undefined || this.isRunning || nowMs() < this.nextRoundMs) return;
     if (group.lossGeneration === 0 && this.doubtful.size === 0) return;
     this.isRunning = true;
@@ -106,8 +106,8 @@ export class LossSweep {
   }
 
   private async round(group: Group): Promise<void> {
-    for (let position = 0; position < this.parts.k; position++) {
-      if (this.parts.primary(position)?.serving !== true) {
+    for (let position = 0; position < this.deps.k; position++) {
+      if (this.deps.primary(position)?.serving !== true) {
         this.forget(position);
         continue;
       }
@@ -115,7 +115,7 @@ export class LossSweep {
       const found: Suspicion[] = [];
       for (const suspect of this.suspects(group, position)) {
         const { segment } = suspect;
-        const verdict = await this.parts.reads.judge(position, segment.number, (other) => this.isHeld(group, other));
+        const verdict = await this.deps.reads.judge(position, segment.number, (other) => this.isHeld(group, other));
         const rounds = (before.find((known) => known.segment === segment)?.rounds ?? 0) + 1;
         if (verdict === 'undecodable') found.push({ ...suspect, rounds });
       }
@@ -133,7 +133,7 @@ export class LossSweep {
   }
 
   private suspects(group: Group, position: number): Suspect[] {
-    const table = this.parts.replica.state(position)?.store.table;
+    const table = this.deps.replica.state(position)?.store.table;
     const hasLost = group.lossGeneration > 0 && !this.isHeld(group, position);
     const suspects: Suspect[] = hasLost
       ? this.lacking(group, position).map((segment) => ({ segment, isDeclared: true }))
@@ -150,7 +150,7 @@ export class LossSweep {
 
   /** Segments that nobody may be able to decode since a loss was declared. */
   private lacking(group: Group, position: number): Segment[] {
-    const { replica, k } = this.parts;
+    const { replica, k } = this.deps;
     const { parity } = replica;
     const table = replica.state(position)?.store.table;
     if (parity === undefined || table === undefined) return [];
@@ -164,8 +164,8 @@ export class LossSweep {
   }
 
   private giveUp(group: Group, position: number, found: readonly Suspicion[]): void {
-    const primary = this.parts.primary(position);
-    const table = this.parts.replica.state(position)?.store.table;
+    const primary = this.deps.primary(position);
+    const table = this.deps.replica.state(position)?.store.table;
     if (primary?.serving !== true || primary.isFull || table === undefined) return;
     const lost = found
       .filter(({ segment, rounds, isDeclared }) => isDeclared && rounds >= ROUNDS && isMissing(table, segment))
@@ -174,11 +174,11 @@ export class LossSweep {
     if (lost.length === 0) return;
     const keysBefore = primary.store.values.keyCount;
     primary.change(() => primary.store.lose(lost));
-    this.parts.logger.warn(
+    this.deps.logger.warn(
       { group: group.id, position, segments: lost.length, keys: keysBefore - primary.store.values.keyCount },
       'gives up segments that nobody can decode any more',
     );
-    this.parts.onLost(lost.length);
+    this.deps.onLost(lost.length);
   }
 
   private isHeld({ holders, inSync }: Group, position: number): boolean {

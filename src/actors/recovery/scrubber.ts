@@ -22,7 +22,7 @@ export interface ScrubbedGroup {
   refold(stripe: number): Promise<number>;
 }
 
-export interface ScrubberParts {
+export interface ScrubberDeps {
   readonly scheduler: Scheduler;
   readonly logger: Logger;
   readonly metrics: Metrics;
@@ -71,7 +71,7 @@ const NOTHING: ScrubProgress = {
 };
 
 export class Scrubber {
-  private readonly parts: ScrubberParts;
+  private readonly deps: ScrubberDeps;
   private pass: Pass | undefined;
   private nextPassMs: number;
   /** By group and stripe: since when; those that were checked stay for a while. */
@@ -82,9 +82,9 @@ export class Scrubber {
   private refolds = 0;
   private stopped = false;
 
-  constructor(parts: ScrubberParts) {
-    this.parts = parts;
-    this.nextPassMs = parts.scheduler.nowMs() + parts.intervalMs;
+  constructor(deps: ScrubberDeps) {
+    this.deps = deps;
+    this.nextPassMs = deps.scheduler.nowMs() + deps.intervalMs;
   }
 
   /** Checks everything now, or makes haste with the pass that is under way. */
@@ -96,18 +96,18 @@ export class Scrubber {
   suspect(group: number, stripe: number): void {
     const name = `${group}/${stripe}`;
     if (this.suspects.has(name) || this.suspects.size >= MAX_SUSPECTS) return;
-    this.suspects.set(name, { group, stripe, atMs: this.parts.scheduler.nowMs(), isChecked: false });
-    this.maybeMend();
+    this.suspects.set(name, { group, stripe, atMs: this.deps.scheduler.nowMs(), isChecked: false });
+    this.maybeRepair();
   }
 
   /** Every few milliseconds. */
   tick(): void {
-    const { scheduler, intervalMs } = this.parts;
+    const { scheduler, intervalMs } = this.deps;
     const nowMs = scheduler.nowMs();
     for (const [name, { atMs, isChecked }] of this.suspects) {
       if (isChecked && nowMs - atMs >= AGAIN_MS) this.suspects.delete(name);
     }
-    this.maybeMend();
+    this.maybeRepair();
     if (intervalMs > 0 && nowMs >= this.nextPassMs && this.pass === undefined) {
       this.begin(GENTLE_BYTES_PER_SECOND);
     }
@@ -122,18 +122,18 @@ export class Scrubber {
       this.pass.bytesPerSecond = Math.max(this.pass.bytesPerSecond, bytesPerSecond);
       return this.pass;
     }
-    const { scheduler, intervalMs } = this.parts;
+    const { scheduler, intervalMs } = this.deps;
     this.nextPassMs = scheduler.nowMs() + intervalMs;
-    const work = [...this.parts.groups()].flatMap((group) =>
+    const work = [...this.deps.groups()].flatMap((group) =>
       group.stripes().map((stripe) => ({ group, stripe, mended: 0 })),
     );
-    const done = Promise.resolve().then(() => this.goThrough(pass, work));
+    const done = Promise.resolve().then(() => this.driveHandler(pass, work));
     const pass: Pass = { bytesPerSecond, progress: { ...NOTHING, stripes: work.length }, done };
     this.pass = pass;
     return pass;
   }
 
-  private async goThrough(pass: Pass, work: readonly StripeToCheck[]): Promise<ScrubProgress> {
+  private async driveHandler(pass: Pass, work: readonly StripeToCheck[]): Promise<ScrubProgress> {
     try {
       let left = work;
       for (let look = 1; left.length > 0 && !this.stopped; look++) {
@@ -146,13 +146,13 @@ export class Scrubber {
     const { progress } = pass;
     if (this.stopped) return progress;
     const isClean = progress.mended + progress.unmended + progress.unchecked === 0;
-    this.parts.logger[isClean ? 'info' : 'warn']({ ...progress }, 'everything here has been scrubbed');
+    this.deps.logger[isClean ? 'info' : 'warn']({ ...progress }, 'everything here has been scrubbed');
     return progress;
   }
 
   /** Resolves with what could not be checked and may be checked again, `maxLeft` at most; all others are in the progress then. */
   private async checkAll(pass: Pass, work: readonly StripeToCheck[], maxLeft: number): Promise<StripeToCheck[]> {
-    const { scheduler } = this.parts;
+    const { scheduler } = this.deps;
     const left: StripeToCheck[] = [];
     let dueMs = scheduler.nowMs();
     for (const { group, stripe, mended } of work) {
@@ -174,7 +174,7 @@ export class Scrubber {
   }
 
   private async checked(group: ScrubbedGroup, stripe: number): Promise<StripeFindings> {
-    const { metrics, logger } = this.parts;
+    const { metrics, logger } = this.deps;
     try {
       const checked = await group.check(stripe);
       for (const finding of checked.findings) metrics.counter('scrubbedShards', { finding }).add();
@@ -186,15 +186,15 @@ export class Scrubber {
   }
 
   /** Looks after what is owed and what is under suspicion, one stripe after the other. */
-  private maybeMend(): void {
+  private maybeRepair(): void {
     if (this.isMending || this.stopped) return;
     const mend = this.nextSuspect() ?? this.nextOwing();
     if (mend === undefined) return;
     this.isMending = true;
     void mend().then((bytes) => {
-      this.parts.scheduler.after((bytes / EAGER_BYTES_PER_SECOND) * 1000, () => {
+      this.deps.scheduler.after((bytes / EAGER_BYTES_PER_SECOND) * 1000, () => {
         this.isMending = false;
-        this.maybeMend();
+        this.maybeRepair();
       });
     });
   }
@@ -203,8 +203,8 @@ export class Scrubber {
     for (const suspect of this.suspects.values()) {
       if (suspect.isChecked) continue;
       suspect.isChecked = true;
-      suspect.atMs = this.parts.scheduler.nowMs();
-      const group = [...this.parts.groups()].find((each) => each.group === suspect.group);
+      suspect.atMs = this.deps.scheduler.nowMs();
+      const group = [...this.deps.groups()].find((each) => each.group === suspect.group);
       if (group === undefined) continue;
       return async () => (await this.checked(group, suspect.stripe)).bytes;
     }
@@ -212,9 +212,9 @@ export class Scrubber {
   }
 
   private nextOwing(): (() => Promise<number>) | undefined {
-    const { scheduler, logger } = this.parts;
+    const { scheduler, logger } = this.deps;
     if (scheduler.nowMs() < this.refoldAtMs) return undefined;
-    const owing = [...this.parts.groups()].flatMap((group) => group.owing().map((stripe) => ({ group, stripe })));
+    const owing = [...this.deps.groups()].flatMap((group) => group.owing().map((stripe) => ({ group, stripe })));
     const next = owing[this.refolds++ % owing.length];
     if (next === undefined) return undefined;
     const { group, stripe } = next;
@@ -232,8 +232,8 @@ export class Scrubber {
 
   private pause(ms: number): Promise<void> {
     return new Promise((resolve) => {
-      if (ms > 0) this.parts.scheduler.after(ms, resolve);
-      else this.parts.scheduler.nextTurn(resolve);
+      if (ms > 0) this.deps.scheduler.after(ms, resolve);
+      else this.deps.scheduler.nextIteration(resolve);
     });
   }
 }

@@ -8,16 +8,16 @@ import { errorFields, type Logger } from '../../base/log.js';
 import type { RebuildPattern } from '../../erasure/solver.js';
 import { type NamedSegment, planRebuilds, type RebuildJob, type RebuildPlan } from '../../recovery/rebuild-plan.js';
 import { hashBytes } from '../../store/byte-hash.js';
-import type { Haste } from './rebuild-scheduler.js';
+import type { RebuildPriority } from './rebuild-scheduler.js';
 import type { ShardSet } from './shard-set.js';
 
 /** The codec, here or in other threads; threads/codec-pool in a node. All memory of a job is shared memory. */
 export interface RebuildPool {
   /** Resolves with the checksum of the segment. Rejects with a DcacheError; the target is undefined then. */
-  run(job: RebuildJob, haste: Haste): Promise<number>;
+  run(job: RebuildJob, priority: RebuildPriority): Promise<number>;
 }
 
-export interface SegmentSolverParts {
+export interface SegmentSolverDeps {
   readonly group: number;
   /** Data positions. */
   readonly k: number;
@@ -46,18 +46,18 @@ export class TriedPlans {
   readonly wrong = new Set<string>();
   /** The codec has failed at a plan, so what was heard may be enough all the same. */
   hasFailed = false;
-  readonly haste: Haste;
+  readonly priority: RebuildPriority;
 
-  constructor(haste: Haste) {
-    this.haste = haste;
+  constructor(priority: RebuildPriority) {
+    this.priority = priority;
   }
 }
 
 export class SegmentSolver {
-  private readonly parts: SegmentSolverParts;
+  private readonly deps: SegmentSolverDeps;
 
-  constructor(parts: SegmentSolverParts) {
-    this.parts = parts;
+  constructor(deps: SegmentSolverDeps) {
+    this.deps = deps;
   }
 
   /**
@@ -66,7 +66,7 @@ export class SegmentSolver {
    *   again with the next call.
    */
   async solve(view: ShardSet, wanted: WantedSegment, tried: TriedPlans): Promise<Uint8Array | undefined> {
-    const { code, group, logger } = this.parts;
+    const { code, group, logger } = this.deps;
     const { position, number, length, checksum } = wanted;
     for (const plan of planRebuilds(wanted, view.offers, (pattern) => code.determines(pattern))) {
       if (tried.wrong.has(plan.name)) continue;
@@ -79,7 +79,7 @@ export class SegmentSolver {
         { group, position, stripe: number, plan: plan.name, givers: givers.join(' ') },
         'a rebuilt segment is wrong: a shard is damaged',
       );
-      this.parts.onWrong(number, givers);
+      this.deps.onWrong(number, givers);
     }
     return undefined;
   }
@@ -90,11 +90,11 @@ export class SegmentSolver {
     wanted: WantedSegment,
     tried: TriedPlans,
   ): Promise<Computed | undefined> {
-    const job = view.job(plan, wanted, this.parts.k);
+    const job = view.job(plan, wanted, this.deps.k);
     try {
-      return { target: job.target, checksum: await this.parts.pool.run(job, tried.haste) };
+      return { target: job.target, checksum: await this.deps.pool.run(job, tried.priority) };
     } catch (error) {
-      this.parts.logger.warn({ group: this.parts.group, ...errorFields(error) }, 'a rebuild could not be computed');
+      this.deps.logger.warn({ group: this.deps.group, ...errorFields(error) }, 'a rebuild could not be computed');
       tried.hasFailed = true;
       return undefined;
     }

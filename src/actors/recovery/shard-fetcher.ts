@@ -12,7 +12,7 @@ import type { NodeMemory } from '../../replication/node-memory.js';
 import type { Scheduler } from '../runtime/scheduler.js';
 import type { ShardSet } from './shard-set.js';
 
-export interface ShardFetcherParts {
+export interface ShardFetcherDeps {
   readonly group: number;
   /** Of the node: where what is heard counts. */
   readonly memory: Pick<NodeMemory, 'addBuffer'>;
@@ -34,15 +34,15 @@ interface Question {
 }
 
 export class ShardFetcher {
-  private readonly parts: ShardFetcherParts;
+  private readonly deps: ShardFetcherDeps;
   private others: readonly GroupMember[] = [];
   private learners: readonly GroupMember[] = [];
   private readonly questions = new Map<number, Question>();
   private nextRequestId = 1;
   private stopped = false;
 
-  constructor(parts: ShardFetcherParts) {
-    this.parts = parts;
+  constructor(deps: ShardFetcherDeps) {
+    this.deps = deps;
   }
 
   get isStopped(): boolean {
@@ -93,7 +93,7 @@ export class ShardFetcher {
     onAnswer: (from: GroupMember, epoch: number) => void = () => undefined,
     enough = Infinity,
   ): Promise<Result | undefined> {
-    const { group, memory, scheduler } = this.parts;
+    const { group, memory, scheduler } = this.deps;
     const requestId = this.nextRequestId++;
     const startedAtMs = scheduler.nowMs();
     const deadlineMs = startedAtMs + ROUND_MS;
@@ -111,7 +111,7 @@ export class ShardFetcher {
     };
     const askNext = (nowMs: number): void => {
       const wave = waves.shift() ?? [];
-      for (const { nodeId } of wave) this.parts.send(nodeId, { type: 'shard-request', group, requestId, stripe });
+      for (const { nodeId } of wave) this.deps.send(nodeId, { type: 'shard-request', group, requestId, stripe });
       askedCount += wave.length;
       nextWaveMs = nowMs + REST_MS;
     };
@@ -140,7 +140,7 @@ export class ShardFetcher {
 
   private wokenWithin(question: Question, timeoutMs: number): Promise<void> {
     return new Promise((resolve) => {
-      const cancel = this.parts.scheduler.after(timeoutMs, resolve);
+      const cancel = this.deps.scheduler.after(timeoutMs, resolve);
       question.wake = () => {
         cancel();
         resolve();

@@ -23,7 +23,7 @@ import type { ShardBuffers } from './shard-buffers.js';
 import type { ShardFetcher } from './shard-fetcher.js';
 import { ShardSet } from './shard-set.js';
 
-export interface StripeCheckParts {
+export interface StripeCheckDeps {
   readonly self: NodeId;
   readonly group: number;
   /** Data positions. */
@@ -63,15 +63,15 @@ interface Gathered {
 const MAX_LOOKS = 4;
 
 export class StripeCheck {
-  private readonly parts: StripeCheckParts;
+  private readonly deps: StripeCheckDeps;
 
-  constructor(parts: StripeCheckParts) {
-    this.parts = parts;
+  constructor(deps: StripeCheckDeps) {
+    this.deps = deps;
   }
 
   /** Numbers of the stripes of which this node holds something that can be checked, ascending; none while it is not in sync. */
   stripes(): number[] {
-    const { replica, k } = this.parts;
+    const { replica, k } = this.deps;
     if (!replica.isInSync) return [];
     const numbers = new Set<number>();
     for (let position = 0; position < k; position++) {
@@ -84,7 +84,7 @@ export class StripeCheck {
   }
 
   async check(stripe: number): Promise<StripeFindings> {
-    const { replica, k } = this.parts;
+    const { replica, k } = this.deps;
     const findings: Finding[] = [];
     let bytes = 0;
     for (let position = 0; position < k && replica.isInSync; position++) {
@@ -103,7 +103,7 @@ export class StripeCheck {
 
   /** Folds what the shard of `stripe` owes into it, as far as its bytes can be had now. Resolves with how many bytes it was. */
   async refold(stripe: number): Promise<number> {
-    const { replica } = this.parts;
+    const { replica } = this.deps;
     const owed = (replica.parity?.owed() ?? []).filter(({ number }) => number === stripe);
     return this.gather(stripe, owed, ({ segments }) => {
       let bytes = 0;
@@ -118,14 +118,14 @@ export class StripeCheck {
 
   /** Whether it is a sealed segment that is this node's to keep, or that it keeps raw though it has folded it. */
   private isKept(position: number, { number, state, checksum, isRaw }: Segment): boolean {
-    const { replica } = this.parts;
+    const { replica } = this.deps;
     if (state !== 'sealed' || replica.primary(position) === undefined) return false;
     // An acting primary may take back a seal that is not committed, for which it needs the bytes.
     return replica.parity === undefined || (isRaw && replica.parity.has(position, number, checksum));
   }
 
   private async checkSegment(position: number, segment: Segment): Promise<Finding> {
-    const { replica, group, logger, rebuilder } = this.parts;
+    const { replica, group, logger, rebuilder } = this.deps;
     const { number, checksum } = segment;
     const table = replica.state(position)?.store.table;
     if (table?.maybe(number) !== segment) return 'unchecked';
@@ -150,7 +150,7 @@ export class StripeCheck {
   }
 
   private async checkParity(stripe: number): Promise<Finding> {
-    const { replica } = this.parts;
+    const { replica } = this.deps;
     const { parity } = replica;
     for (let look = 0; look < MAX_LOOKS && parity !== undefined && replica.isInSync; look++) {
       const contributions = parity.contributions(stripe);
@@ -170,7 +170,7 @@ export class StripeCheck {
     contributions: readonly Contribution[],
     { segments, hadWrongResults }: Gathered,
   ): Finding {
-    const { replica, group, logger } = this.parts;
+    const { replica, group, logger } = this.deps;
     if (segments.size < contributions.length) return hadWrongResults ? 'unmended' : 'unchecked';
     const shard = parity.shard(stripe);
     if (shard === undefined || this.isCodeOf(shard, segments, parity.parityIndex)) return 'right';
@@ -191,7 +191,7 @@ export class StripeCheck {
     wanted: readonly Contribution[],
     use: (gathered: Gathered) => Result,
   ): Promise<Result> {
-    const { replica, questions, solver, turns, self, k, buffers } = this.parts;
+    const { replica, questions, solver, turns, self, k, buffers } = this.deps;
     const segments = new Map<number, Uint8Array>();
     const tried = new Map<number, TriedPlans>();
     const lengths = new Map<number, number>();
@@ -231,7 +231,7 @@ export class StripeCheck {
     for (const [position, bytes] of segments) {
       segment.set(bytes);
       segment.fill(0, bytes.length);
-      this.parts.codec.fold(position, segment, parityIndex, expected);
+      this.deps.codec.fold(position, segment, parityIndex, expected);
     }
     return bytesEqual(expected, shard);
   }

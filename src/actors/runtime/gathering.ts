@@ -11,18 +11,18 @@ const READS_AT_ONCE = 32;
 /** A task may add the next, as a group's step adds the writing of its frames; what goes on for longer lets others have their turn. */
 const ROUNDS = 4;
 
-export class Gathering {
-  private readonly nextTurn: (task: () => void) => void;
+export class FlushPolicy {
+  private readonly nextIteration: (task: () => void) => void;
   private tasks: (() => void)[] = [];
   /** Who will run the tasks. */
   private runner: 'nobody' | 'read' | 'turn' = 'nobody';
   /** Further reads since the turn's end was asked for. */
   private gathered = 0;
-  private loneTurns = 0;
+  private loneIterations = 0;
   private readsAtOnce = 0;
 
-  constructor(nextTurn: (task: () => void) => void) {
-    this.nextTurn = nextTurn;
+  constructor(nextIteration: (task: () => void) => void) {
+    this.nextIteration = nextIteration;
   }
 
   add(task: () => void): void {
@@ -48,12 +48,12 @@ export class Gathering {
   private wait(): void {
     this.runner = 'turn';
     this.gathered = 0;
-    this.nextTurn(this.onTurnOver);
+    this.nextIteration(this.onIterationEnd);
   }
 
-  private readonly onTurnOver = (): void => {
-    this.loneTurns = this.gathered === 0 ? this.loneTurns + 1 : 0;
-    this.readsAtOnce = this.loneTurns >= LONE_TURNS ? READS_AT_ONCE : 0;
+  private readonly onIterationEnd = (): void => {
+    this.loneIterations = this.gathered === 0 ? this.loneIterations + 1 : 0;
+    this.readsAtOnce = this.loneIterations >= LONE_TURNS ? READS_AT_ONCE : 0;
     this.run();
   };
 
@@ -75,4 +75,4 @@ export class Gathering {
 const { setImmediate } = globalThis;
 
 /** Of this thread. */
-export const gathering = new Gathering((task) => void setImmediate(task));
+export const gathering = new FlushPolicy((task) => void setImmediate(task));

@@ -7,7 +7,7 @@ export interface Scheduler {
   /** Runs `task` in this turn of the event loop, after the code that is running now. */
   soon(task: () => void): void;
   /** Runs `task` after the I/O that is waiting has had its turn. */
-  nextTurn(task: () => void): void;
+  nextIteration(task: () => void): void;
   /** Runs `task`, which sends what has been gathered, when nothing more is to be expected: by the next turn, and never within its caller. */
   whenGathered(task: () => void): void;
   /** Runs `task` after `delayMs`. Returns what takes it back. */
@@ -31,7 +31,7 @@ const { hrtime } = process;
 /** The event loop of this thread. */
 export const eventLoopScheduler: Scheduler = {
   soon: (task) => queueMicrotask(task),
-  nextTurn: (task) => void setImmediate(task),
+  nextIteration: (task) => void setImmediate(task),
   whenGathered: (task) => gathering.add(task),
   after: (delayMs, task) => {
     const timer = setTimeout(task, delayMs);
@@ -49,7 +49,7 @@ export function guardedScheduler(scheduler: Scheduler, guard: (task: () => void)
   const guarded = (task: () => void) => (): void => guard(task);
   return {
     soon: (task) => scheduler.soon(guarded(task)),
-    nextTurn: (task) => scheduler.nextTurn(guarded(task)),
+    nextIteration: (task) => scheduler.nextIteration(guarded(task)),
     whenGathered: (task) => scheduler.whenGathered(guarded(task)),
     after: (delayMs, task) => scheduler.after(delayMs, guarded(task)),
     nowMs: scheduler.nowMs.bind(scheduler),

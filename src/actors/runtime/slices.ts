@@ -33,7 +33,7 @@ export class Slices {
     this.isPlanned = true;
     const restMs = this.restsUntilMs - this.scheduler.nowMs();
     if (restMs > 0) this.scheduler.after(restMs, () => this.run());
-    else this.scheduler.nextTurn(() => this.run());
+    else this.scheduler.nextIteration(() => this.run());
   }
 
   private run(): void {

@@ -22,7 +22,7 @@ import {
 } from './thread-host.js';
 import { decodeError } from './wire-error.js';
 
-export interface ThreadActorParts<Options, Event> {
+export interface ThreadActorDeps<Options, Event> {
   /** For the thread's name, messages and logs. */
   readonly name: string;
   /** Compiled module that calls `runActorThread` with the factory. */
@@ -66,7 +66,7 @@ const PATIENT_BYTES = 64 * 1024;
 
 export class ThreadActor<A, Event = never> {
   readonly ref: ActorRef<A> = refTo<A>((method, args) => this.call(method, args));
-  private readonly parts: ThreadActorParts<unknown, Event>;
+  private readonly deps: ThreadActorDeps<unknown, Event>;
   private readonly mailbox: Mailbox;
   private readonly worker: Worker;
   private readonly port: MessagePort;
@@ -83,12 +83,12 @@ export class ThreadActor<A, Event = never> {
   /** The end of the thread, once it has been asked for. */
   private ended: Promise<unknown> = Promise.resolve();
 
-  private constructor(parts: ThreadActorParts<unknown, Event>) {
-    const { name, entry, options, maxMessages, maxBytes } = parts;
+  private constructor(deps: ThreadActorDeps<unknown, Event>) {
+    const { name, entry, options, maxMessages, maxBytes } = deps;
     const { port1: ours, port2: theirs } = new MessageChannel();
     const workerData: ThreadStart = { port: theirs, options };
     const resourceLimits = { maxYoungGenerationSizeMb: YOUNG_GENERATION_MIB };
-    this.parts = parts;
+    this.deps = deps;
     this.mailbox = new Mailbox(name, maxMessages ?? LIMITS.maxMailboxMessages, maxBytes ?? LIMITS.maxMailboxBytes);
     this.port = ours;
     this.worker = new Worker(entry, { workerData, transferList: [theirs], name, resourceLimits });
@@ -103,10 +103,8 @@ export class ThreadActor<A, Event = never> {
   /**
    * Resolves when the actor has been made in its thread, rejects with the factory's error, code included, when it cannot be.
    */
-  static async start<A, Options, Event = never>(
-    parts: ThreadActorParts<Options, Event>,
-  ): Promise<ThreadActor<A, Event>> {
-    const actor = new ThreadActor<A, Event>(parts);
+  static async start<A, Options, Event = never>(deps: ThreadActorDeps<Options, Event>): Promise<ThreadActor<A, Event>> {
+    const actor = new ThreadActor<A, Event>(deps);
     try {
       await new Promise<void>((resolve, reject) => {
         actor.onReady = resolve;
@@ -132,7 +130,7 @@ export class ThreadActor<A, Event = never> {
     if (this.state !== 'running') return;
     try {
       const args = [argument];
-      const weight = this.mailbox.admit(this.parts.weigh?.(method, args) ?? 0);
+      const weight = this.mailbox.admit(this.deps.weigh?.(method, args) ?? 0);
       const isAwaited = this.told.push({ weight, onTaken }) >= PATIENT_MESSAGES || weight > PATIENT_BYTES;
       this.port.postMessage([method, argument, isAwaited] satisfies Told, handedOver(args));
     } catch (error) {
@@ -160,7 +158,7 @@ export class ThreadActor<A, Event = never> {
 
   private call(method: string, args: readonly unknown[]): Promise<unknown> {
     return new Promise((resolve, reject) => {
-      const { name, weigh } = this.parts;
+      const { name, weigh } = this.deps;
       if (this.state !== 'running') {
         throw new DcacheError('SHUTTING_DOWN', `${name} is ${this.state} and takes no messages; ask another node`);
       }
@@ -206,7 +204,7 @@ export class ThreadActor<A, Event = never> {
           onTaken?.();
         }
         if (message.events.length === 0) return;
-        return this.parts.onEvents?.(message.events as readonly Event[]); // emitted by the actor whose event type this is
+        return this.deps.onEvents?.(message.events as readonly Event[]); // emitted by the actor whose event type this is
       case 'failed':
         return this.onEnded(decodeError(message.error));
       default:
@@ -226,18 +224,18 @@ export class ThreadActor<A, Event = never> {
 
   /** The actor has failed, or its thread is gone. */
   private onEnded(cause: unknown): void {
-    const { state, parts } = this;
+    const { state, deps } = this;
     if (state === 'starting' || state === 'stopping') {
       this.onEndedEarly(cause instanceof Error ? cause : new DcacheError('INTERNAL', String(cause)));
     }
     if (state !== 'running') return;
     this.end('failed', cause);
-    parts.onFailure(this.describe(cause, 'failed and takes the node down'));
+    deps.onFailure(this.describe(cause, 'failed and takes the node down'));
   }
 
   private async disposeAndEnd(): Promise<void> {
     let timer: NodeJS.Timeout | undefined;
-    const { drainMs } = this.parts;
+    const { drainMs } = this.deps;
     try {
       if (this.state === 'failed') return;
       this.state = 'stopping';
@@ -259,17 +257,17 @@ export class ThreadActor<A, Event = never> {
     this.state = state;
     for (const call of [...this.pending]) {
       this.close(call);
-      const why = `${this.parts.name} ${state} before it answered ${call.method}`;
+      const why = `${this.deps.name} ${state} before it answered ${call.method}`;
       call.reject(new DcacheError('OUTCOME_UNKNOWN', why, { cause }));
     }
     this.port.close();
-    const timer = setTimeout(() => this.parts.onStuck(), this.parts.endMs);
+    const timer = setTimeout(() => this.deps.onStuck(), this.deps.endMs);
     this.ended = this.worker.terminate().finally(() => clearTimeout(timer));
   }
 
   private describe(cause: unknown, what: string): DcacheError {
     const known = asDcacheError(cause);
-    return new DcacheError(known.code, `${this.parts.name} ${what}: ${known.message}`, { cause });
+    return new DcacheError(known.code, `${this.deps.name} ${what}: ${known.message}`, { cause });
   }
 }
 

@@ -9,7 +9,7 @@
 import { type Endpoint, expose, transfer } from 'comlink';
 import nodeEndpoint from 'comlink/dist/esm/node-adapter.mjs';
 import { EventEmitter } from 'node:events';
-import { setImmediate as nextTurn } from 'node:timers/promises';
+import { setImmediate as nextIteration } from 'node:timers/promises';
 import { workerData, type MessagePort } from 'node:worker_threads';
 import { assert } from '../../base/assert.js';
 import { DcacheError, EXIT_DATA, EXIT_INTERNAL } from '../../base/errors.js';
@@ -89,7 +89,7 @@ export function runActorThread<A extends object, Options, Event = never>(
     flush();
     hasFailed = true;
     // In a turn of its own: the failure may have come with a request that is still being read.
-    void nextTurn().then(() => {
+    void nextIteration().then(() => {
       hangUp();
       post({ post: 'failed', error: encodeError(error) });
     });

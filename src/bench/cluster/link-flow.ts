@@ -30,9 +30,9 @@ export class LinkFlow {
   private readonly target: Socket;
   private condition: LinkCondition = OPEN;
   /** In order; `dueMs` does not fall. */
-  private readonly underWay: Chunk[] = [];
+  private readonly inProgress: Chunk[] = [];
   /** Of the chunks under way. */
-  private bytesUnderWay = 0;
+  private bytesInFlight = 0;
   private lastDueMs = 0;
   private timer: NodeJS.Timeout | undefined;
   private sourceHasEnded = false;
@@ -66,8 +66,8 @@ export class LinkFlow {
       const afterOthersMs = Math.max(this.lastDueMs, nowMs) + bytes.length / condition.bytesPerMs;
       this.lastDueMs = Math.max(afterOthersMs, nowMs + condition.latencyMs());
     }
-    this.underWay.push({ bytes, dueMs: condition.type === 'slow' ? this.lastDueMs : nowMs });
-    this.bytesUnderWay += bytes.length;
+    this.inProgress.push({ bytes, dueMs: condition.type === 'slow' ? this.lastDueMs : nowMs });
+    this.bytesInFlight += bytes.length;
     this.pump();
   }
 
@@ -79,22 +79,22 @@ export class LinkFlow {
   /** Passes on what may pass now, and sees to it that the rest will. */
   private pump(): void {
     clearTimeout(this.timer);
-    const { condition, source, target, underWay } = this;
+    const { condition, source, target, inProgress } = this;
     const held = condition.type === 'held';
     while (!held && !target.writableNeedDrain && !target.destroyed) {
-      const [next] = underWay;
+      const [next] = inProgress;
       if (next === undefined) break;
       const waitMs = condition.type === 'slow' ? next.dueMs - performance.now() : 0;
       if (waitMs > 0) {
         this.timer = setTimeout(() => this.pump(), waitMs);
         break;
       }
-      underWay.shift();
-      this.bytesUnderWay -= next.bytes.length;
+      inProgress.shift();
+      this.bytesInFlight -= next.bytes.length;
       target.write(next.bytes);
     }
-    if (held || target.writableNeedDrain || this.bytesUnderWay > MAX_UNDER_WAY_BYTES) source.pause();
+    if (held || target.writableNeedDrain || this.bytesInFlight > MAX_UNDER_WAY_BYTES) source.pause();
     else source.resume();
-    if (this.sourceHasEnded && !held && underWay.length === 0) target.end();
+    if (this.sourceHasEnded && !held && inProgress.length === 0) target.end();
   }
 }

@@ -12,7 +12,7 @@ import { connect, createServer, type Server, type Socket } from 'node:net';
 import { DcacheError } from '../../base/errors.js';
 import { type LinkCondition, LinkFlow, OPEN } from './link-flow.js';
 import type { ClusterNetwork } from './network.js';
-import type { NodePlace } from './node-place.js';
+import type { NodeAddresses } from './node-place.js';
 
 const HELD: LinkCondition = { type: 'held' };
 const NO_NODE = Symbol('no node');
@@ -47,7 +47,7 @@ export class LinkProxies implements ClusterNetwork {
     );
   }
 
-  hostsOf(number: number): Pick<NodePlace, 'host' | 'advertisedHost'> {
+  hostsOf(number: number): Pick<NodeAddresses, 'host' | 'advertisedHost'> {
     return { host: `127.0.1.${number}`, advertisedHost: `127.0.2.${number}` };
   }
 
@@ -55,7 +55,7 @@ export class LinkProxies implements ClusterNetwork {
     return command;
   }
 
-  async open(places: readonly NodePlace[], pids: () => ReadonlyMap<string, number>): Promise<void> {
+  async open(places: readonly NodeAddresses[], pids: () => ReadonlyMap<string, number>): Promise<void> {
     this.pidsOf = pids;
     for (const place of places) {
       for (const port of [place.clientPort, place.controlPort, place.dataPort]) {
@@ -94,7 +94,7 @@ export class LinkProxies implements ClusterNetwork {
     await Promise.all(this.servers.map((server) => new Promise((resolve) => server.close(resolve))));
   }
 
-  private accept({ nodeId, host }: NodePlace, port: number, near: Socket): void {
+  private accept({ nodeId, host }: NodeAddresses, port: number, near: Socket): void {
     const far = connect({ host, port, allowHalfOpen: true });
     near.setNoDelay(true);
     far.setNoDelay(true);

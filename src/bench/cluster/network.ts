@@ -1,12 +1,12 @@
 /** What lies between the nodes of a cluster that is started here, when links between them are to be disturbed. */
 import type { LinkCondition } from './link-flow.js';
-import type { NodePlace } from './node-place.js';
+import type { NodeAddresses } from './node-place.js';
 
 export interface ClusterNetwork {
   /** Where node `number`, from 1, listens, and by which address the others reach it. */
-  hostsOf(number: number): Pick<NodePlace, 'host' | 'advertisedHost'>;
+  hostsOf(number: number): Pick<NodeAddresses, 'host' | 'advertisedHost'>;
   /** Called once, before the first node is started. @param pids of the nodes that run, by node id */
-  open(places: readonly NodePlace[], pids: () => ReadonlyMap<string, number>): Promise<void>;
+  open(places: readonly NodeAddresses[], pids: () => ReadonlyMap<string, number>): Promise<void>;
   /** The command line by which a node is started at its place in the network. */
   commandAt(nodeId: string, command: readonly string[]): readonly string[];
   /** What happens to what `from` sends to `to` from now on, whoever has opened the connection. */

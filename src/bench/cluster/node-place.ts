@@ -1,5 +1,5 @@
 /** Where a node that a benchmark starts listens. */
-export interface NodePlace {
+export interface NodeAddresses {
   readonly nodeId: string;
   /** Where it listens. */
   readonly host: string;

@@ -2,7 +2,7 @@
 import { DcacheError } from '../../base/errors.js';
 import { isMode, MODES, type Mode } from '../../base/ids.js';
 import { checkCode, defaultCode, type Code } from '../../cluster/code-layout.js';
-import { DEFAULT_NODES, MAX_PLACES } from '../../cluster/default-layout.js';
+import { DEFAULT_NODES, MAX_DEFAULT_NODES } from '../../cluster/default-layout.js';
 
 export interface ClusterShape {
   readonly mode: Mode;
@@ -23,8 +23,8 @@ export function resolveShape({ mode, nodes: givenNodes, k, m }: GivenShape): Clu
   if (!isMode(mode))
     throw new DcacheError('INVALID_ARGUMENT', `--spawn is "${mode}"; it must be ${MODES.join(' or ')}`);
   const nodes = givenNodes ?? (k !== undefined && m !== undefined ? k + m : DEFAULT_NODES[mode]);
-  if (!Number.isInteger(nodes) || nodes < 1 || nodes > MAX_PLACES)
-    throw new DcacheError('INVALID_ARGUMENT', `--nodes is ${nodes}; it must be from 1 to ${MAX_PLACES}`);
+  if (!Number.isInteger(nodes) || nodes < 1 || nodes > MAX_DEFAULT_NODES)
+    throw new DcacheError('INVALID_ARGUMENT', `--nodes is ${nodes}; it must be from 1 to ${MAX_DEFAULT_NODES}`);
   if (mode === 'raft') {
     if (k !== undefined || m !== undefined)
       throw new DcacheError('INVALID_ARGUMENT', '--k and --m are for ecc mode; raft mode takes --nodes');

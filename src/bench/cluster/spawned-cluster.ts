@@ -9,12 +9,12 @@ import type { ClusterReport } from '../../reports/cluster-report.js';
 import { fetchClusterReport } from '../../grpc/cluster-client.js';
 import { assertNever } from '../../base/assert.js';
 import { DcacheError, EXIT_RESTART } from '../../base/errors.js';
-import { committedIn, isWhole } from '../../cluster/redundancy.js';
+import { committedIn, isFullyRedundant } from '../../cluster/redundancy.js';
 import type { FaultStep } from '../workload/fault-schedule.js';
 import { freePorts } from './free-ports.js';
 import { OPEN, type LinkCondition } from './link-flow.js';
 import type { ClusterNetwork } from './network.js';
-import type { NodePlace } from './node-place.js';
+import type { NodeAddresses } from './node-place.js';
 import { NodeProcess } from './node-process.js';
 import type { ClusterShape } from './shape.js';
 import { makeTemporaryFolder, removeTemporaryFolder } from './temporary-folder.js';
@@ -41,7 +41,7 @@ export interface SpawnOptions {
 
 export class SpawnedCluster {
   readonly shape: ClusterShape;
-  private readonly places: readonly NodePlace[];
+  private readonly places: readonly NodeAddresses[];
   private readonly folder = makeTemporaryFolder('bench');
   private readonly processes = new Map<string, NodeProcess>();
   private readonly paused = new Set<string>();
@@ -52,7 +52,7 @@ export class SpawnedCluster {
   private readonly flags: readonly string[];
   private stopping = false;
 
-  private constructor(shape: ClusterShape, places: readonly NodePlace[], options: SpawnOptions) {
+  private constructor(shape: ClusterShape, places: readonly NodeAddresses[], options: SpawnOptions) {
     this.shape = shape;
     this.places = places;
     this.givenNetwork = options.network;
@@ -66,7 +66,7 @@ export class SpawnedCluster {
   static async start(shape: ClusterShape, options: SpawnOptions = {}): Promise<SpawnedCluster> {
     const { network, signal } = options;
     const ports = await freePorts(5 * shape.nodes);
-    const places = Array.from({ length: shape.nodes }, (_, i): NodePlace => {
+    const places = Array.from({ length: shape.nodes }, (_, i): NodeAddresses => {
       const [clientPort = 0, controlPort = 0, dataPort = 0, redisPort = 0, redisClusterPort = 0] = ports.slice(5 * i);
       const hosts = network?.hostsOf(i + 1) ?? { host: '127.0.0.1', advertisedHost: '127.0.0.1' };
       const ofRedis = { redisPort, redisClusterPort };
@@ -117,7 +117,7 @@ export class SpawnedCluster {
   }
 
   /** Carries a planned fault out. Rejects with INVALID_ARGUMENT for a node that was not started here. */
-  async carryOut(step: FaultStep): Promise<void> {
+  async execute(step: FaultStep): Promise<void> {
     switch (step.type) {
       case 'kill':
         await this.processOf(step.nodeId).kill();
@@ -174,7 +174,11 @@ export class SpawnedCluster {
       if (dead !== undefined)
         throw new DcacheError('CONFIG_INVALID', `${dead.name} ${await dead.ended}. It said last:\n${dead.tail()}`);
       const report = await this.report();
-      if (report !== undefined && report.nodes.length === this.places.length && isWhole(report, committedIn(before)))
+      if (
+        report !== undefined &&
+        report.nodes.length === this.places.length &&
+        isFullyRedundant(report, committedIn(before))
+      )
         return report;
       before = report;
       if (performance.now() > deadlineMs) {
@@ -222,7 +226,7 @@ export class SpawnedCluster {
     await Promise.all([this.network.set(one, other, condition), this.network.set(other, one, condition)]);
   }
 
-  private flagsOf({ nodeId, host, advertisedHost, ...ports }: NodePlace, data: string): string[] {
+  private flagsOf({ nodeId, host, advertisedHost, ...ports }: NodeAddresses, data: string): string[] {
     const { mode, code } = this.shape;
     const peers = this.places.map((peer) => `${peer.nodeId}=${peer.advertisedHost}:${peer.controlPort}`).join(',');
     const flags = {

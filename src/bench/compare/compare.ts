@@ -14,7 +14,7 @@ import { memcachedVersion, startMemcached } from '../rivals/memcached.js';
 import { redisVersion, startRedis } from '../rivals/redis.js';
 import type { Contender } from '../rivals/rival.js';
 import { describeMachine } from '../run/machine.js';
-import { carryOut, inBatches } from '../run/requests.js';
+import { execute, inBatches } from '../run/requests.js';
 import { pause } from '../run/stop-signals.js';
 import { KEY_BYTES, keyOf, Values } from '../workload/entries.js';
 import { KeySpace, RequestStream } from '../workload/request-stream.js';
@@ -160,7 +160,7 @@ function scenarioOf(contender: Contender, { workload, clients, seed }: ComparePl
     system: contender.name,
     operation: workload.name,
     inFlight: clients,
-    send: () => carryOut(contender, stream.next(), values, keys),
+    send: () => execute(contender, stream.next(), values, keys),
     cpuSeconds: () => cpuSecondsOf(contender.pids),
   };
 }

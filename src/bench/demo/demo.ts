@@ -8,7 +8,7 @@ import { bufferCodec } from '../../client/codec.js';
 import { DcacheClient } from '../../client/client.js';
 import { resolveShape } from '../cluster/shape.js';
 import { SpawnedCluster } from '../cluster/spawned-cluster.js';
-import { isWhole } from '../../cluster/redundancy.js';
+import { isFullyRedundant } from '../../cluster/redundancy.js';
 import { inBatches } from '../run/requests.js';
 import { pause } from '../run/stop-signals.js';
 import { KEY_BYTES, keyOf, Values } from '../workload/entries.js';
@@ -195,21 +195,21 @@ class Story {
   /** @returns ms until the first `probed` keys had been read. */
   private async killVictims(probed: number): Promise<number> {
     const killedAtMs = performance.now();
-    await Promise.all(VICTIMS.map((nodeId) => this.cluster.carryOut({ type: 'kill', nodeId, atMs: 0 })));
+    await Promise.all(VICTIMS.map((nodeId) => this.cluster.execute({ type: 'kill', nodeId, atMs: 0 })));
     await this.check(Array.from({ length: probed }, (_, i) => i));
     return performance.now() - killedAtMs;
   }
 
   private async recover(): Promise<number> {
     const startedAtMs = performance.now();
-    for (const nodeId of VICTIMS) await this.cluster.carryOut({ type: 'restart', nodeId, atMs: 0 });
+    for (const nodeId of VICTIMS) await this.cluster.execute({ type: 'restart', nodeId, atMs: 0 });
     for (;;) {
       await pause(POLL_MS, this.signal);
       const report = await this.cluster.report();
       const elapsedMs = performance.now() - startedAtMs;
-      const { inSync, places } = placesOf(report);
+      const { inSync, places } = shardCountsOf(report);
       if (places > 0) this.events.onProgress(inSync, places, `${inSync} of ${places} places in sync`);
-      if (isWhole(report)) return elapsedMs;
+      if (isFullyRedundant(report)) return elapsedMs;
       if (elapsedMs > RECOVERY_TIMEOUT_MS)
         throw new DcacheError(
           'NOT_ENOUGH_NODES',
@@ -220,7 +220,7 @@ class Story {
 }
 
 /** Of the process lives that the report has seen. */
-function placesOf(report: ClusterReport | undefined): { readonly inSync: number; readonly places: number } {
+function shardCountsOf(report: ClusterReport | undefined): { readonly inSync: number; readonly places: number } {
   const lifeOf = new Map(report?.nodes.map(({ nodeId, ecc }) => [nodeId, ecc?.incarnation]));
   const positions = report?.map?.groups.flatMap((group) => group.positions) ?? [];
   const inSync = positions.filter(

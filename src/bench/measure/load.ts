@@ -57,21 +57,21 @@ export async function openLoop(
   const total = Math.ceil(((endsAtMs - startsAtMs) * perSecond) / 1000 - ROUNDING);
   const dueMs = (n: number): number => startsAtMs + (n * 1000) / perSecond;
   let sent = 0;
-  let underWay = 0;
+  let inProgress = 0;
   let onAllOver: () => void = () => undefined;
   const allOver = new Promise<void>((resolve) => (onAllOver = resolve));
   const isOver = (): boolean => sent >= total || signal?.aborted === true;
   const sendDue = (): void => {
     const nowMs = performance.now();
-    while (!isOver() && underWay < MAX_UNDER_WAY && dueMs(sent) <= nowMs) {
-      underWay++;
+    while (!isOver() && inProgress < MAX_UNDER_WAY && dueMs(sent) <= nowMs) {
+      inProgress++;
       void send(dueMs(sent++)).then(() => {
-        underWay--;
-        if (underWay === 0 && isOver()) onAllOver();
+        inProgress--;
+        if (inProgress === 0 && isOver()) onAllOver();
       });
     }
     if (!isOver()) setTimeout(sendDue, Math.max(TICK_MS, Math.min(TICK_MS * 100, dueMs(sent) - nowMs)));
-    else if (underWay === 0) onAllOver();
+    else if (inProgress === 0) onAllOver();
   };
   sendDue();
   await allOver;

@@ -6,7 +6,7 @@ import type { BenchRequest, KeySpace } from '../workload/request-stream.js';
 import type { CacheConnection } from './cache-connection.js';
 
 /** @returns how many keys that had been written were not there. */
-export async function carryOut(
+export async function execute(
   connection: CacheConnection,
   { type, key, count }: BenchRequest,
   values: Values,

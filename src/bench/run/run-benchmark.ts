@@ -3,7 +3,7 @@
  * looked at meanwhile.
  */
 import { asDcacheError, DcacheError } from '../../base/errors.js';
-import { committedIn, isWhole } from '../../cluster/redundancy.js';
+import { committedIn, isFullyRedundant } from '../../cluster/redundancy.js';
 import type { ClusterReport } from '../../reports/cluster-report.js';
 import { closedLoop, openLoop, type SendOne, type Span } from '../measure/load.js';
 import { NodeSampler } from '../measure/node-sampler.js';
@@ -23,7 +23,7 @@ import type { Workload } from '../workload/workloads.js';
 import { DcacheConnection } from './cache-connection.js';
 import { describeMachine } from './machine.js';
 import { settledMemory } from './memory-figures.js';
-import { carryOut, inBatches } from './requests.js';
+import { execute, inBatches } from './requests.js';
 import type { RunTarget } from './run-target.js';
 import { pause } from './stop-signals.js';
 
@@ -158,7 +158,7 @@ async function measure(
   const send: SendOne = async (dueMs) => {
     const request = stream.next();
     try {
-      const missing = await carryOut(connection, request, values, keys);
+      const missing = await execute(connection, request, values, keys);
       recorder.answered(request.type, dueMs, performance.now(), missing);
     } catch (error) {
       recorder.failed(request.type, dueMs, performance.now(), asDcacheError(error).code);
@@ -261,7 +261,7 @@ class FaultRunner {
     for (const step of steps) {
       await pause(Math.max(0, this.beginsAtMs + step.atMs - performance.now()), signal);
       const atMs = this.now();
-      await this.target.carryOut?.(step);
+      await this.target.execute?.(step);
       this.faults.push({ type: step.type, nodes: nodesOf(step), plannedAtMs: step.atMs, atMs });
       this.events.onFault(step);
       if (step.type === 'restart') watches.push(this.watch(step.nodeId, signal));
@@ -281,7 +281,7 @@ class FaultRunner {
     while (!signal.aborted) {
       await pause(POLL_MS, signal);
       const report = await this.target.report();
-      if (report !== undefined && before !== undefined && isWhole(report, committedIn(before))) {
+      if (report !== undefined && before !== undefined && isFullyRedundant(report, committedIn(before))) {
         const done = { ...begun, wholeAtMs: this.now() };
         this.recovered[index] = done;
         this.events.onWhole(done);

@@ -21,7 +21,7 @@ export interface RunTarget {
   report(): Promise<ClusterReport | undefined>;
   pids(report: ClusterReport | undefined): ReadonlyMap<string, number>;
   /** Whether this run started its nodes and may do things to them. */
-  readonly carryOut: ((step: FaultStep) => Promise<void>) | undefined;
+  readonly execute: ((step: FaultStep) => Promise<void>) | undefined;
   stop(): Promise<void>;
 }
 
@@ -44,7 +44,7 @@ export async function spawnTarget(shape: ClusterShape, options: SpawnTargetOptio
     endpoints: cluster.endpoints,
     report: () => cluster.report(),
     pids: () => cluster.pids,
-    carryOut: (step) => cluster.carryOut(step),
+    execute: (step) => cluster.execute(step),
     stop: () => cluster.stop(),
   };
 }
@@ -73,7 +73,7 @@ export async function runningTarget(
     credentials,
     report: () => firstReport(endpoints, dialer).catch(() => undefined), // whoever measures sees that it does not answer
     pids: localPids,
-    carryOut: undefined,
+    execute: undefined,
     stop: () => Promise.resolve(),
   };
 }

@@ -5,7 +5,7 @@ import type { Dialer } from '../../security/dialer.js';
 import { parseAddress } from '../../base/address.js';
 import { fetchClusterReport, fetchNodeReport } from '../../grpc/cluster-client.js';
 import { DcacheError, EXIT_NEGATIVE, UnsafeAddress } from '../../base/errors.js';
-import { DEFAULT_PLACES } from '../../cluster/default-layout.js';
+import { DEFAULT_ENDPOINT_COUNT } from '../../cluster/default-layout.js';
 import { resolveDataDir } from '../../node/data-dir.js';
 import { clientDialer, pemOf, type ClientCredentials } from '../../security/client-dialer.js';
 import { credentialsOf } from '../credentials.js';
@@ -37,7 +37,7 @@ export default class Doctor extends BaseCommand {
     nodes: Flags.integer({
       description: 'places of the default layout whose ports are looked at',
       env: 'DCACHE_NODES',
-      default: DEFAULT_PLACES,
+      default: DEFAULT_ENDPOINT_COUNT,
       min: 1,
     }),
   };

@@ -4,7 +4,7 @@ import { FINDINGS_MS, overviewOf, type Overview } from '../../reports/status/ove
 import { WORDS } from '../../reports/status/words.js';
 import { askCluster } from '../ask-cluster.js';
 import { BaseCommand, connectionFlags } from '../base-command.js';
-import { nobodyReads, roomForLines } from '../output.js';
+import { isStdoutClosed, stdoutDrained } from '../output.js';
 import { COLUMNS, overviewTables } from '../overview-tables.js';
 import { reaching } from '../reaching.js';
 import { reportSource, type ReportSource } from '../report-source.js';
@@ -31,7 +31,7 @@ export default class Top extends BaseCommand {
     const read = (): Promise<Overview> => this.read(source, flags);
     if (this.jsonEnabled() || !process.stdout.isTTY) {
       const overview = await read();
-      this.log(overviewTables(overview, roomForLines(), LINES));
+      this.log(overviewTables(overview, stdoutDrained(), LINES));
       return overview;
     }
     await this.watch(read);
@@ -49,9 +49,9 @@ export default class Top extends BaseCommand {
   /** A cluster that does not answer is part of the show. */
   private async watch(read: () => Promise<Overview>): Promise<void> {
     const leave = onceLeaving();
-    for (let left = false; !left && !nobodyReads();) {
+    for (let left = false; !left && !isStdoutClosed();) {
       const shown = await read().then(
-        (overview) => overviewTables(overview, roomForLines(), process.stdout.rows - 2),
+        (overview) => overviewTables(overview, stdoutDrained(), process.stdout.rows - 2),
         (error: unknown) => reaching(asDcacheError(error).message),
       );
       process.stdout.write(`${CLEAR}${shown}\nq ends it\n`);

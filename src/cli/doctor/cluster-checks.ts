@@ -4,7 +4,7 @@ import type { ClusterReport, NodeReport } from '../../reports/cluster-report.js'
 import { parseAddress } from '../../base/address.js';
 import { asDcacheError, reasonOf, UnsafeAddress } from '../../base/errors.js';
 import { startCommand } from '../start-command.js';
-import { memoryLimitSentence, MORE_DISK, diskTroubles, summary } from '../../reports/status/sentences.js';
+import { memoryLimitSentence, MORE_DISK, diskProblems, summary } from '../../reports/status/sentences.js';
 import { checkCertificate, type ShownCertificate } from './certificate-checks.js';
 import { ok, problem, warning, type Finding } from './finding.js';
 
@@ -92,7 +92,7 @@ function checkService(report: ClusterReport): Finding {
 /** What a stop of all nodes would lose, though nobody has asked for that. */
 function checkStop(report: ClusterReport): Finding[] {
   const check = 'values after a stop';
-  const findings = diskTroubles(report).map((lack) => warning(check, lack, MORE_DISK));
+  const findings = diskProblems(report).map((lack) => warning(check, lack, MORE_DISK));
   const those = (persist: string | undefined): string =>
     report.nodes
       .filter(({ ecc }) => ecc !== undefined && ecc.persistence?.persist === persist)

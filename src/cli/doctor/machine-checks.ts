@@ -9,7 +9,7 @@ import { dirname, resolve } from 'node:path';
 import { isSea } from 'node:sea';
 import { chooseKernel } from '../../threads/codec-pool/xor-kernels.js';
 import { parseAddress } from '../../base/address.js';
-import { place } from '../../cluster/default-layout.js';
+import { defaultNode } from '../../cluster/default-layout.js';
 import { presentBytes } from '../../base/amounts.js';
 import { ok, problem, warning, type Finding } from './finding.js';
 import { derivedLimitBytes, mayExceed } from '../../node/memory-limit.js';
@@ -155,7 +155,7 @@ export async function checkPorts(
 ): Promise<Finding[]> {
   return Promise.all(
     Array.from({ length: nodes }, async (_, i) => {
-      const { nodeId, clientListen, controlListen, dataListen, httpListen } = place(i + 1, basePort);
+      const { nodeId, clientListen, controlListen, dataListen, httpListen } = defaultNode(i + 1, basePort);
       const check = `ports of ${nodeId}`;
       if (await runsNode(clientListen)) return ok(check, `${nodeId} runs on ${clientListen}`);
       const addresses = [clientListen, controlListen, dataListen, httpListen];

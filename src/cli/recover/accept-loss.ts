@@ -18,7 +18,7 @@ import { plainTable } from '../tables.js';
 const DECLARE_MS = 15_000;
 const MAX_TRIES = 3;
 
-export interface AcceptLossParts {
+export interface AcceptLossDeps {
   readonly flags: Connection;
   readonly say: (text: string) => void;
   /** Whether a person says yes; undefined: there is nobody to ask. */
@@ -33,20 +33,20 @@ export interface AcceptedLosses {
 }
 
 /** Resolves with `accepted` false when no group is lost, or the person says no. Rejects with INVALID_ARGUMENT when nobody can be asked. */
-export async function acceptDataLoss(parts: AcceptLossParts): Promise<AcceptedLosses> {
-  const { flags, say } = parts;
+export async function acceptDataLoss(deps: AcceptLossDeps): Promise<AcceptedLosses> {
+  const { flags, say } = deps;
   const losses = await askCluster(flags, fetchLosses);
   const report = await fetchReport(flags);
   if (losses.length === 0 || report.map === undefined) {
     say([`No group is lost: nothing to give up.\n${summary(report)}`, ...whatElse(report)].join('\n'));
     return { losses, accepted: false };
   }
-  say(lossInWords(losses, report.map));
+  say(describeLoss(losses, report.map));
   const missing = [...new Set(losses.flatMap((loss) => loss.missing))].sort();
   if (missing.length > 0) {
     throw new DcacheError('NOT_ENOUGH_NODES', whoIsNeeded(missing, report));
   }
-  if (!(await isAgreed(parts))) return { losses, accepted: false };
+  if (!(await isAgreed(deps))) return { losses, accepted: false };
   await declare(flags, losses);
   say(
     'The loss is declared, and the cluster goes on with what is left. Status shows it until `dcache cluster recover --acknowledge-loss`.',
@@ -69,7 +69,7 @@ export function whoIsNeeded(missing: readonly string[], report: ClusterReport): 
 }
 
 /** What was agreed to is for these epochs; what another leader has not heard of, or not all of, is said again. */
-async function declare(flags: AcceptLossParts['flags'], losses: readonly GroupLossReport[]): Promise<void> {
+async function declare(flags: AcceptLossDeps['flags'], losses: readonly GroupLossReport[]): Promise<void> {
   let left = losses;
   for (let tries = 1; left.length > 0; tries++) {
     try {
@@ -85,7 +85,7 @@ async function declare(flags: AcceptLossParts['flags'], losses: readonly GroupLo
   }
 }
 
-async function isAgreed({ confirm, isConfirmed }: AcceptLossParts): Promise<boolean> {
+async function isAgreed({ confirm, isConfirmed }: AcceptLossDeps): Promise<boolean> {
   if (isConfirmed) return true;
   if (confirm === undefined) {
     throw new DcacheError('INVALID_ARGUMENT', 'nothing has been given up: say --yes if this is to be lost');
@@ -104,7 +104,7 @@ const FATES: Readonly<Record<string, string>> = {
  *
  * A table of the groups, and below it what that comes to for the cluster.
  */
-export function lossInWords(losses: readonly GroupLossReport[], map: MapReport): string {
+export function describeLoss(losses: readonly GroupLossReport[], map: MapReport): string {
   const partitions = Array.from({ length: map.k }, (_, position) => `partition ${position}`);
   const table = plainTable(
     ['group', 'gone', 'silent', 'still there', ...partitions],
@@ -160,7 +160,7 @@ function names(list: readonly string[]): string {
  *
  * Asks on stderr, so that stdout stays for the answer; undefined without a terminal. Only "yes" is a yes.
  */
-export function askPerson(): ((question: string) => Promise<boolean>) | undefined {
+export function confirmWithOperator(): ((question: string) => Promise<boolean>) | undefined {
   if (!process.stdin.isTTY || !process.stderr.isTTY) return undefined;
   return async (question) => {
     const lines = createInterface({ input: process.stdin, output: process.stderr });

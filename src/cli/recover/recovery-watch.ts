@@ -6,7 +6,7 @@ import type { ClusterReport } from '../../reports/cluster-report.js';
 import { DcacheError } from '../../base/errors.js';
 import { committedIn, hasVote } from '../../cluster/redundancy.js';
 import { recoveryState, type EntryGoal, type RecoveringNode } from '../../recovery/recovery-state.js';
-import { lostGroups, tellsOfLoss } from '../../reports/status/cluster-state.js';
+import { lostGroups, reportsLoss } from '../../reports/status/cluster-state.js';
 import { startCommand } from '../start-command.js';
 import { explain, type Explanation } from '../../reports/status/explanation.js';
 import { progressEvent, type RecoveryEvent } from '../../reports/status/recovery-events.js';
@@ -33,7 +33,7 @@ export class RecoveryWatch {
   /** Of every node that has been seen up: since when it has not answered; Infinity: it answers. */
   private readonly downSinceMs = new Map<string, number>();
   /** By node: what has been said last. */
-  private readonly told = new Map<string, string>();
+  private readonly reported = new Map<string, string>();
   private lostSinceMs: number | undefined;
   private state: readonly RecoveringNode[] = [];
   private report: ClusterReport | undefined;
@@ -47,7 +47,7 @@ export class RecoveryWatch {
   observe(report: ClusterReport | undefined, nowMs: number): readonly RecoveryEvent[] {
     this.report = report;
     if (report === undefined) return this.news('', { event: 'unreachable' });
-    this.told.delete('');
+    this.reported.delete('');
     this.setGoals(report);
     const state = recoveryState(report, this.goals);
     const unknown = this.asked.find((nodeId) => !state.some((node) => node.nodeId === nodeId));
@@ -61,7 +61,7 @@ export class RecoveryWatch {
     if (this.report === undefined) return 'not-whole';
     if (lostGroups(this.report).length > 0) return 'loss';
     if (!this.state.every(({ stage }) => stage === 'back') || !this.isWholeTogether(this.report)) return 'not-whole';
-    return tellsOfLoss(this.report) ? 'loss' : 'whole';
+    return reportsLoss(this.report) ? 'loss' : 'whole';
   }
 
   /** Whether waiting longer changes nothing. */
@@ -117,8 +117,8 @@ export class RecoveryWatch {
       const sinceMs = this.missingSinceMs.get(nodeId);
       this.missingSinceMs.delete(nodeId);
       this.downSinceMs.set(nodeId, Number.POSITIVE_INFINITY);
-      this.told.delete(nodeId);
-      this.told.delete(`start ${nodeId}`);
+      this.reported.delete(nodeId);
+      this.reported.delete(`start ${nodeId}`);
       return sinceMs === undefined ? [] : [{ event: 'back', node: nodeId, elapsedMs: Math.round(nowMs - sinceMs) }];
     }
     if (!this.missingSinceMs.has(nodeId)) this.missingSinceMs.set(nodeId, nowMs);
@@ -144,7 +144,7 @@ export class RecoveryWatch {
     const groups = lostGroups(report);
     if (groups.length === 0) {
       this.lostSinceMs = undefined;
-      this.told.delete('lost groups');
+      this.reported.delete('lost groups');
       return [];
     }
     this.lostSinceMs ??= nowMs;
@@ -153,8 +153,8 @@ export class RecoveryWatch {
 
   private news(about: string, event: RecoveryEvent): readonly RecoveryEvent[] {
     const text = JSON.stringify(event);
-    if (this.told.get(about) === text) return [];
-    this.told.set(about, text);
+    if (this.reported.get(about) === text) return [];
+    this.reported.set(about, text);
     return [event];
   }
 }

@@ -6,7 +6,7 @@ import { RecoveryWatch } from './recovery-watch.js';
 
 const POLL_MS = 250;
 
-export interface WatchParts {
+export interface WatchDeps {
   /** Rejects with a DcacheError; a retryable one is tried again. */
   readonly fetchReport: () => Promise<ClusterReport>;
   readonly tell: (event: RecoveryEvent) => void;
@@ -19,12 +19,12 @@ export interface WatchParts {
 }
 
 /** Resolves with the last state. Rejects when nobody has ever answered, and with INVALID_ARGUMENT for a node that is not there. */
-export async function watchRecovery(parts: WatchParts): Promise<RecoveryWatch> {
-  const { tell, waitMs, signal } = parts;
-  const watch = new RecoveryWatch(parts.asked);
+export async function watchRecovery(deps: WatchDeps): Promise<RecoveryWatch> {
+  const { tell, waitMs, signal } = deps;
+  const watch = new RecoveryWatch(deps.asked);
   const startedAtMs = performance.now();
   for (;;) {
-    const report = await look(parts, watch);
+    const report = await look(deps, watch);
     const nowMs = performance.now();
     for (const event of watch.observe(report, nowMs)) tell(event);
     if (watch.isOver(nowMs) || signal.aborted || nowMs - startedAtMs >= waitMs) return watch;
@@ -33,7 +33,7 @@ export async function watchRecovery(parts: WatchParts): Promise<RecoveryWatch> {
 }
 
 /** Undefined when nobody answers who has answered before. */
-async function look({ fetchReport }: WatchParts, watch: RecoveryWatch): Promise<ClusterReport | undefined> {
+async function look({ fetchReport }: WatchDeps, watch: RecoveryWatch): Promise<ClusterReport | undefined> {
   try {
     return await fetchReport();
   } catch (error) {

@@ -4,7 +4,7 @@
  * SCAN may leave them out.
  */
 import { LIMITS } from '../../base/limits.js';
-import { mostFieldBytes } from '../../client/hashes.js';
+import { maxFieldBytes } from '../../client/hashes.js';
 import { decodeDump, DumpError } from '../../redis/dump-format.js';
 import { type Collection, COLLECTIONS } from '../../store/collection.js';
 import { type Field, fieldBytes } from '../../store/hashes/fields.js';
@@ -186,7 +186,7 @@ async function readDump(
     // Something else by now.
     if (dumped.of === undefined || dumped.of === 'hash') return undefined;
     const largest = dumped.fields.reduce((most, field) => Math.max(most, fieldBytes(field)), 0);
-    if (largest <= mostFieldBytes(key)) return dumped.fields;
+    if (largest <= maxFieldBytes(key)) return dumped.fields;
     leftOut.addRefused(key, `an element has about ${largest} bytes`);
   } catch (error) {
     if (!(error instanceof DumpError)) throw error;
@@ -208,7 +208,7 @@ async function readHash(
   leftOut: LeftOut,
 ): Promise<readonly Field[] | undefined> {
   const fields = new Map<string, Field>();
-  const most = mostFieldBytes(key);
+  const most = maxFieldBytes(key);
   let cursor = '0';
   do {
     const page = await connection.askOne(['hscanBuffer', key, cursor, 'COUNT', PAGE_FIELDS]);

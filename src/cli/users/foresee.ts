@@ -6,7 +6,7 @@ import { reportUser, type UserReport, type UserSetting } from '../../service/clu
 const SOME_HASH: PasswordHash = { salt: new Uint8Array(0), cost: 0, hash: new Uint8Array(0) };
 
 /** @param password how it changes; the text may not be there yet. Throws INVALID_ARGUMENT */
-export function foresee(
+export function previewUserChange(
   users: readonly UserReport[],
   setting: Omit<UserSetting, 'password'>,
   password: 'replace' | 'add' | 'none' | undefined,

@@ -40,14 +40,14 @@ function proofOf({ passwords, needsNoPassword }: UserReport): string {
   return passwords === 1 ? 'a password' : `one of ${passwords} passwords`;
 }
 
-export function whatHeMay(user: UserReport): string {
+export function describePermissions(user: UserReport): string {
   const keys = user.prefixes.length === 0 ? 'all keys' : `keys that begin with ${typedPrefixes(user).join(' or ')}`;
   const channels = typedChannels(user)?.join(' or ');
   return `${user.name} may ${MAY[user.role]} ${keys}${channels === undefined ? '' : `, and channels like ${channels}`}`;
 }
 
 /** What changes for those who say nothing of themselves; undefined: nothing. */
-export function forTheNameless(before: readonly UserReport[], after: readonly UserReport[]): string | undefined {
+export function anonymousAccessNote(before: readonly UserReport[], after: readonly UserReport[]): string | undefined {
   const isOpen = (users: readonly UserReport[]): boolean =>
     users.length === 0 || users.some(({ name, needsNoPassword }) => name === DEFAULT_USER && needsNoPassword);
   if (after.length === 0) return 'There are no users any more: everybody may do everything.';

@@ -5,7 +5,7 @@
 import { isAscii } from 'node:buffer';
 import { assertNever } from '../../base/assert.js';
 import type { Found, HeldKey, Promised, ReadAnswer, Term, ToHolder, ToNode } from '../../service/near/messages.js';
-import { ALL_KEYS, type Recalled } from '../../store/watch/recalls.js';
+import { ALL_KEYS, type InvalidatedKeys } from '../../store/watch/recalls.js';
 import type { Copies, Lease } from './copies.js';
 
 /** Undefined: the read has to go the usual way. Bytes are borrowed for the call. */
@@ -146,7 +146,7 @@ export class Holding {
     return lease;
   }
 
-  private drop(partition: number, tag: Recalled): void {
+  private drop(partition: number, tag: InvalidatedKeys): void {
     const lease = this.leases.get(partition);
     if (lease === undefined) return;
     if (tag !== ALL_KEYS) return this.copies.remove(lease.byTag.get(tag));

@@ -23,7 +23,7 @@ export interface NearStatistics {
   readonly bytes: number;
 }
 
-export interface NearCacheParts {
+export interface NearCacheDeps {
   readonly maxBytes: number;
   readonly dialer: Dialer;
   /** Undefined in raft mode, and while it is not known. */
@@ -50,21 +50,21 @@ interface Linked {
 }
 
 export class NearCache {
-  private readonly parts: NearCacheParts;
+  private readonly deps: NearCacheDeps;
   private readonly copies: Copies;
   /** By address; a number: when the next link may be made. */
   private readonly nodes = new Map<string, Linked | number>();
   /** How many writes of this client are under way, by name. Reads follow them on their way, as they do without a near cache. */
   private readonly writing = new Map<string, number>();
   private readonly counts = { hits: 0, misses: 0, recalls: 0 };
-  private toldHits = 0;
+  private reportedHits = 0;
   private readAtMs = 0;
   private turn: { readonly sinceMs: number; readonly next: Promise<void> } | undefined;
   private timer: NodeJS.Timeout | undefined;
 
-  constructor(parts: NearCacheParts) {
-    this.parts = parts;
-    this.copies = new Copies(parts.maxBytes);
+  constructor(deps: NearCacheDeps) {
+    this.deps = deps;
+    this.copies = new Copies(deps.maxBytes);
   }
 
   get statistics(): NearStatistics {
@@ -86,7 +86,7 @@ export class NearCache {
   }
 
   /** What the answer waits for after a hit, if anything. A loop of reads that are all near would else never let a socket be read. */
-  nextTurnIfDue(): Promise<void> | undefined {
+  yieldIfDue(): Promise<void> | undefined {
     this.turn ??= {
       sinceMs: this.readAtMs,
       next: new Promise((resolve) => {
@@ -104,7 +104,7 @@ export class NearCache {
    * @param name of the bytes: the program's own string may be a slice that keeps a large one alive
    */
   fetch(name: string, key: Uint8Array, onFound: OnFound): boolean {
-    const address = this.parts.primaryOf(key);
+    const address = this.deps.primaryOf(key);
     const node = address === undefined ? undefined : this.linkTo(address);
     if (node?.link.isReady !== true || node.holding.owesSinceMs < this.readAtMs - PATIENCE_MS) return false;
     if (this.isWritten(name)) return false;
@@ -152,7 +152,7 @@ export class NearCache {
     const atMs = nowMs();
     for (const { link, holding } of this.linked) {
       holding.giveUp(atMs - PATIENCE_MS);
-      if (link.isReady && holding.renew(hits - this.toldHits)) this.toldHits = hits;
+      if (link.isReady && holding.renew(hits - this.reportedHits)) this.reportedHits = hits;
     }
     this.timer = atMs - this.readAtMs > IDLE_MS ? undefined : setTimeout(() => this.renew(), RENEW_MS);
   }
@@ -162,7 +162,7 @@ export class NearCache {
     if (typeof known === 'object') return known;
     if (known > nowMs()) return undefined;
     const holding = new Holding(this.copies, (message) => link.send(message), nowMs);
-    const link: NearLink = new NearLink(address, this.parts.clusterId(), this.parts.dialer, {
+    const link: NearLink = new NearLink(address, this.deps.clusterId(), this.deps.dialer, {
       onMessage: (message) => {
         if (message.type === 'recall') this.counts.recalls++;
         holding.onMessage(message);

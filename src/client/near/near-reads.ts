@@ -12,7 +12,7 @@ import { LONGEST_NEAR_MS, nameOf, NearCache } from './near-cache.js';
 /** Makes an answer of what a key has. @param value undefined: it does not exist */
 export type Shape<V, Answer> = (value: V | undefined, version: number) => Answer;
 
-export interface NearReadsParts<V> {
+export interface NearReadsDeps<V> {
   readonly requester: Requester;
   readonly maxBytes: number;
   readonly dialer: Dialer;
@@ -26,14 +26,14 @@ type Follower = (found: Found | Promise<Found>) => void;
 
 export class NearReads<V> {
   readonly cache: NearCache;
-  private readonly parts: NearReadsParts<V>;
+  private readonly deps: NearReadsDeps<V>;
   /** By the names of keys that are being fetched: reads that wait for that. When a hot key has changed, all miss it at once. */
   private readonly followers = new Map<string, Follower[]>();
 
-  constructor(parts: NearReadsParts<V>) {
-    const { requester, maxBytes, dialer } = parts;
+  constructor(deps: NearReadsDeps<V>) {
+    const { requester, maxBytes, dialer } = deps;
     const { connections } = requester;
-    this.parts = parts;
+    this.deps = deps;
     this.cache = new NearCache({
       ...{ maxBytes, dialer, clusterId: () => connections.clusterId },
       primaryOf: (key) => connections.primaryOf(key),
@@ -53,7 +53,7 @@ export class NearReads<V> {
     const copy = options === undefined || isWanted(options) ? this.cache.find(key) : undefined;
     if (copy === undefined) return this.readFar(key, options, shape, isOptional);
     const answer = shape(this.valueOf(copy), copy.version);
-    const turn = this.cache.nextTurnIfDue();
+    const turn = this.cache.yieldIfDue();
     return turn === undefined ? answer : after(turn, answer);
   }
 
@@ -64,18 +64,18 @@ export class NearReads<V> {
     isOptional: boolean,
   ): Promise<Answer> {
     return this.fetch(encodeKey(key), options, isOptional).then(({ value, version }) => {
-      return shape(value === null ? undefined : this.parts.decode(value), version);
+      return shape(value === null ? undefined : this.deps.decode(value), version);
     });
   }
 
   private valueOf({ text, isAscii }: Copy): V | undefined {
-    const { ofText, decode } = this.parts;
+    const { ofText, decode } = this.deps;
     if (text === null) return undefined;
     return isAscii && ofText !== undefined ? ofText(text) : decode(Buffer.from(text, 'latin1'));
   }
 
   private fetch(key: Uint8Array, options: CallOptions | undefined, isOptional: boolean): Promise<Found> {
-    const { requester } = this.parts;
+    const { requester } = this.deps;
     const request = { type: 'get', key } as const;
     const timeoutMs = requester.check(request, options ?? {});
     const name = nameOf(key);

@@ -84,7 +84,7 @@ export class Journal {
   }
 
   /** Whether a frame of these records can still be written in this round. */
-  hasRoom(records: readonly JournalRecord[]): boolean {
+  hasSpace(records: readonly JournalRecord[]): boolean {
     return this.position + frameBytes(records) <= this.lengthBytes;
   }
 

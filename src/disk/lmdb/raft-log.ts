@@ -232,7 +232,7 @@ export class LmdbRaftLog implements RaftLog {
     const records: JournalRecord[] = values.map((value, i) => ({ key: entryKey(first + i), value }));
     records.push({ key: KEYS.hardState, value: encodeHardState(after.hardState) });
     if (!this.journal.fitsRound(records)) return false;
-    if (!this.journal.hasRoom(records)) this.emptyJournal();
+    if (!this.journal.hasSpace(records)) this.emptyJournal();
     this.onWriting?.(bytesOf(values));
     try {
       this.journal.append(first, records);

@@ -22,7 +22,7 @@ import {
   LinkFault,
   readHeader,
 } from './frame.js';
-import { MAX_GREETING_BYTES } from './greeting.js';
+import { MAX_HANDSHAKE_BYTES } from './greeting.js';
 
 /** What the socket has of our frames at a time, about. */
 const SOCKET_SHARE_BYTES = 1024 * 1024;
@@ -53,7 +53,7 @@ export interface ConnectionListener {
 
 export interface ConnectionTimings {
   /** One end pings the other, and both look for signs of life, in this interval. */
-  readonly pulseMs: number;
+  readonly keepaliveMs: number;
   /** From the beginning of a connection to its greeting. */
   readonly greetingMs: number;
 }
@@ -72,7 +72,7 @@ export class Connection {
   private readonly timings: ConnectionTimings;
   private readonly scheduler: Scheduler;
   private listener: ConnectionListener;
-  private readonly reader = new FrameReader(MAX_GREETING_BYTES);
+  private readonly reader = new FrameReader(MAX_HANDSHAKE_BYTES);
   /** Frames that the socket has not been given. waiting[0..sent) have been. */
   private waiting: WaitingFrame[] = [];
   private waitingBytes = 0;
@@ -135,7 +135,7 @@ export class Connection {
   /** The greeting is over: signs of life are looked for. */
   establish(): void {
     this.cancelTimer();
-    this.schedulePulse();
+    this.scheduleKeepalive();
   }
 
   /**
@@ -212,7 +212,7 @@ export class Connection {
         this.readBytes = isEmpty ? 0 : this.readBytes + count;
         if (this.readBytes < TURN_BYTES) return true;
         this.readBytes = 0;
-        this.scheduler.nextTurn(() => this.socket.resume());
+        this.scheduler.nextIteration(() => this.socket.resume());
         return false;
       },
     };
@@ -240,21 +240,21 @@ export class Connection {
     return type === 'ping' || type === 'pong';
   }
 
-  private schedulePulse(): void {
-    const delayMs = untilNext(this.timings.pulseMs, this.scheduler.nowMs());
-    this.cancelTimer = this.scheduler.after(delayMs, () => this.onPulse());
+  private scheduleKeepalive(): void {
+    const delayMs = untilNext(this.timings.keepaliveMs, this.scheduler.nowMs());
+    this.cancelTimer = this.scheduler.after(delayMs, () => this.onKeepalive());
   }
 
   /** Pulses are counted, not time: when this thread was held up, what the other end sent meanwhile is read before the next one. */
-  private onPulse(): void {
+  private onKeepalive(): void {
     this.silentPulses = this.lifeSigns > 0 ? 0 : this.silentPulses + 1;
     this.lifeSigns = 0;
     if (this.silentPulses > MAX_SILENT_PULSES) {
-      this.fail(new LinkFault('silent', `nothing was heard for ${this.silentPulses * this.timings.pulseMs} ms`));
+      this.fail(new LinkFault('silent', `nothing was heard for ${this.silentPulses * this.timings.keepaliveMs} ms`));
       return;
     }
     if (this.pings) this.socket.write(PING);
-    this.schedulePulse();
+    this.scheduleKeepalive();
   }
 
   private onSocketClosed(): void {

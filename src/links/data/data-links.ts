@@ -14,7 +14,7 @@ import { LIMITS } from '../../base/limits.js';
 import { errorFields, type Logger } from '../../base/log.js';
 import type { Metrics } from '../../base/metrics.js';
 import type { GroupMember } from '../../cluster/cluster-map.js';
-import { NEWEST_CLUSTER_VERSION, TURNS_CLUSTER_VERSION } from '../../cluster/cluster-version.js';
+import { NEWEST_CLUSTER_VERSION, BATCHED_APPENDS_CLUSTER_VERSION } from '../../cluster/cluster-version.js';
 import { dataMessageBytes } from '../../replication/message-codec.js';
 import { type DataMessage, isBulk } from '../../replication/messages.js';
 import { AcceptedSockets } from '../accepted-sockets.js';
@@ -23,17 +23,17 @@ import type { PortGuard } from '../../security/port-guard.js';
 import { Connection } from './connection.js';
 import { type Frame, LinkFault } from './frame.js';
 import {
-  greetingFrame,
-  type GreetingType,
+  handshakeFrame,
+  type HandshakeType,
   type LinkSelf,
-  readGreeting,
+  readHandshake,
   readRefusal,
   type Refusal,
   refusalFrame,
-  refuseGreeting,
+  refuseHandshake,
   refuseVersion,
 } from './greeting.js';
-import { InboundLink, type LinkParts, type LinkTimings, type OnForwarding } from './inbound-link.js';
+import { InboundLink, type LinkDeps, type LinkTimings, type OnForwarding } from './inbound-link.js';
 import { LinkRecord } from './link-record.js';
 import { frameOf, framesOf } from './message-frames.js';
 
@@ -62,7 +62,7 @@ export interface DataLinksOptions {
 
 /** A peer that is gone without a word is given up after four pulses. */
 export const DEFAULT_TIMINGS: LinkTimings = {
-  pulseMs: 750,
+  keepaliveMs: 750,
   greetingMs: 2_000,
   firstPauseMs: 50,
   longestPauseMs: 1_000,
@@ -71,7 +71,7 @@ const DEFAULT_LISTEN = '127.0.0.1:0';
 
 export class SocketDataLinks implements DataLinks {
   private readonly server: Server;
-  private readonly parts: LinkParts;
+  private readonly deps: LinkDeps;
   /** To all peers, from whom messages come. */
   private readonly inbound = new Map<NodeId, InboundLink>();
   /** Those that have not greeted included. */
@@ -82,9 +82,9 @@ export class SocketDataLinks implements DataLinks {
   private closed = false;
 
   /** For openDataLinks. `server` is not listening yet. */
-  constructor(server: Server, parts: LinkParts, guard: PortGuard) {
+  constructor(server: Server, deps: LinkDeps, guard: PortGuard) {
     this.server = server;
-    this.parts = parts;
+    this.deps = deps;
     server.maxConnections = LIMITS.maxIncomingLinks;
     server.on(
       'connection',
@@ -92,7 +92,7 @@ export class SocketDataLinks implements DataLinks {
     );
     this.sockets.watch(server);
     server.on('drop', () =>
-      parts.record.warn('drop', { limit: LIMITS.maxIncomingLinks }, 'too many incoming data links'),
+      deps.record.warn('drop', { limit: LIMITS.maxIncomingLinks }, 'too many incoming data links'),
     );
   }
 
@@ -112,7 +112,7 @@ export class SocketDataLinks implements DataLinks {
       if (!wanted.has(nodeId)) this.outbound.get(nodeId)?.link.close();
     }
     for (const [nodeId, peer] of wanted) {
-      if (!this.inbound.has(nodeId)) this.inbound.set(nodeId, new InboundLink(peer, this.parts));
+      if (!this.inbound.has(nodeId)) this.inbound.set(nodeId, new InboundLink(peer, this.deps));
     }
   }
 
@@ -140,7 +140,7 @@ export class SocketDataLinks implements DataLinks {
   }
 
   private accept(socket: Socket): void {
-    const link = new OutboundLink(socket, this.parts, {
+    const link = new OutboundLink(socket, this.deps, {
       onGreeted: (greeted, to) => this.onGreeted(greeted, to),
       onClosed: (ended, to) => this.onSpeakingClosed(ended, to),
     });
@@ -154,17 +154,17 @@ export class SocketDataLinks implements DataLinks {
     this.outbound.set(to.nodeId, { link, to });
     if (before !== undefined) {
       before.link.close();
-      this.parts.handler.onDisconnected(before.to);
+      this.deps.handler.onDisconnected(before.to);
     }
-    this.parts.handler.onConnected(to);
-    this.inbound.get(to.nodeId)?.hurry(to);
+    this.deps.handler.onConnected(to);
+    this.inbound.get(to.nodeId)?.resetBackoff(to);
   }
 
   private onSpeakingClosed(link: OutboundLink, to: GroupMember | undefined): void {
     this.accepted.delete(link);
     if (to === undefined || this.outbound.get(to.nodeId)?.link !== link) return;
     this.outbound.delete(to.nodeId);
-    if (!this.closed) this.parts.handler.onDisconnected(to);
+    if (!this.closed) this.deps.handler.onDisconnected(to);
   }
 }
 
@@ -222,7 +222,7 @@ interface OutboundLinkListener {
  * messages, whose bytes are borrowed, are written at once in frames of their own.
  */
 class OutboundLink {
-  private readonly parts: LinkParts;
+  private readonly deps: LinkDeps;
   private readonly listener: OutboundLinkListener;
   private readonly connection: Connection;
   private readonly remoteHost: string;
@@ -230,13 +230,13 @@ class OutboundLink {
   private outbox: DataMessage[] = [];
   private outboxBytes = 0;
 
-  constructor(socket: Socket, parts: LinkParts, listener: OutboundLinkListener) {
-    this.parts = parts;
+  constructor(socket: Socket, deps: LinkDeps, listener: OutboundLinkListener) {
+    this.deps = deps;
     this.listener = listener;
     this.remoteHost = socket.remoteAddress ?? 'an unknown address';
-    this.connection = new Connection(socket, parts.timings, parts.scheduler, {
+    this.connection = new Connection(socket, deps.timings, deps.scheduler, {
       onFrames: (frames) => this.onFrames(frames),
-      farewell: ({ reason }) => (reason === 'version' ? refusalFrame(refuseVersion(parts.self)) : undefined),
+      farewell: ({ reason }) => (reason === 'version' ? refusalFrame(refuseVersion(deps.self)) : undefined),
       onClosed: (fault) => this.onClosed(fault),
     });
   }
@@ -266,10 +266,10 @@ class OutboundLink {
       return;
     }
     // A log may drop an entry, and give its buffer back, before the outbox is encoded.
-    if (this.outbox.push(message) === 1) this.parts.buffers.pause();
+    if (this.outbox.push(message) === 1) this.deps.buffers.pause();
     this.outboxBytes += sizeBytes;
     if (this.outboxBytes >= GATHERED_BYTES) this.flush();
-    else if (this.outbox.length === 1) this.parts.scheduler.whenGathered(this.flush);
+    else if (this.outbox.length === 1) this.deps.scheduler.whenGathered(this.flush);
   }
 
   close(): void {
@@ -282,13 +282,13 @@ class OutboundLink {
     this.outbox = [];
     this.outboxBytes = 0;
     this.transmit(outbox, outboxBytes);
-    this.parts.buffers.resume();
+    this.deps.buffers.resume();
   };
 
   private transmit(messages: readonly DataMessage[], sizeBytes: number): void {
     if (this.connectedTo === undefined) return;
-    const { buffers, record, clusterVersion } = this.parts;
-    const framing = { buffers, joinsPartitions: clusterVersion() >= TURNS_CLUSTER_VERSION };
+    const { buffers, record, clusterVersion } = this.deps;
+    const framing = { buffers, joinsPartitions: clusterVersion() >= BATCHED_APPENDS_CLUSTER_VERSION };
     record.sent.messages.add(messages.length);
     if (sizeBytes < USUAL_BUFFER_LIMITS.smallestBytes) {
       const frame = frameOf(messages, sizeBytes, framing);
@@ -317,10 +317,10 @@ class OutboundLink {
     return true;
   }
 
-  private onGreeting(payload: Uint8Array, type: GreetingType): void {
-    const { self } = this.parts;
-    const greeting = readGreeting(payload);
-    const refusal = refuseGreeting(self, greeting);
+  private onGreeting(payload: Uint8Array, type: HandshakeType): void {
+    const { self } = this.deps;
+    const greeting = readHandshake(payload);
+    const refusal = refuseHandshake(self, greeting);
     if (refusal !== undefined) {
       this.noteRefusal(refusal, greeting.nodeId);
       this.connection.closeWith(refusalFrame(refusal));
@@ -328,23 +328,23 @@ class OutboundLink {
     }
     this.to = { nodeId: greeting.nodeId, incarnation: greeting.incarnation };
     if (type === 'forwarding') return this.handOn(this.to);
-    this.connection.send(greetingFrame(self, greeting.nodeId));
+    this.connection.send(handshakeFrame(self, greeting.nodeId));
     this.connection.establish();
     this.listener.onGreeted(this, this.to);
   }
 
   private handOn(from: GroupMember): void {
-    const { connection, parts } = this;
-    const heir = parts.onForwarding?.(connection, from);
+    const { connection, deps } = this;
+    const heir = deps.onForwarding?.(connection, from);
     if (heir === undefined) return connection.close();
     connection.handTo(heir);
-    connection.send(greetingFrame(parts.self, from.nodeId, 'forwarding'));
+    connection.send(handshakeFrame(deps.self, from.nodeId, 'forwarding'));
     connection.establish();
     this.listener.onClosed(this, undefined);
   }
 
   private noteRefusal({ reason, message }: Refusal, from: string = this.to?.nodeId ?? this.remoteHost): void {
-    const { record } = this.parts;
+    const { record } = this.deps;
     record.countRefusal(reason);
     const fields = { peer: from, reason, refusal: message };
     if (reason === 'not-founded') record.logger.debug(fields, 'an incoming data link was refused');
@@ -352,8 +352,8 @@ class OutboundLink {
   }
 
   private onClosed(fault: LinkFault | undefined): void {
-    const { to, parts } = this;
-    if (fault !== undefined) parts.record.noteFault(to?.nodeId ?? this.remoteHost, fault);
+    const { to, deps } = this;
+    if (fault !== undefined) deps.record.noteFault(to?.nodeId ?? this.remoteHost, fault);
     this.listener.onClosed(this, to);
   }
 }

@@ -10,7 +10,7 @@ import type { GroupMember } from '../../cluster/cluster-map.js';
 import { DATA_LINK_VERSION, FRAME_HEADER_BYTES, type FrameType, LinkFault, PAYLOAD_UNIT_BYTES, sealFrame } from './frame.js'; // prettier-ignore
 
 /** Of greetings and refusals, and of everything before a greeting was taken. */
-export const MAX_GREETING_BYTES = 1024;
+export const MAX_HANDSHAKE_BYTES = 1024;
 const MAX_REASON_LENGTH = 500;
 
 /** Who this node is, to all that it has to do with. */
@@ -22,9 +22,9 @@ export interface LinkSelf extends GroupMember {
   readonly m: number;
 }
 
-export type GreetingType = Extract<FrameType, 'greeting' | 'forwarding'>;
+export type HandshakeType = Extract<FrameType, 'greeting' | 'forwarding'>;
 
-export interface Greeting extends GroupMember {
+export interface Handshake extends GroupMember {
   /** For whom it is meant. */
   readonly to: NodeId;
   /** Empty as that of LinkSelf. */
@@ -42,7 +42,7 @@ export interface Refusal {
 }
 
 /** Why `self` must not be linked with `other`, or undefined when it may. */
-export function refuseGreeting(self: LinkSelf, other: Greeting): Refusal | undefined {
+export function refuseHandshake(self: LinkSelf, other: Handshake): Refusal | undefined {
   const clusterId = self.clusterId();
   if (clusterId === '' || other.clusterId === '') {
     const { nodeId } = clusterId === '' ? self : other;
@@ -69,7 +69,7 @@ export function refuseVersion(self: LinkSelf): Refusal {
   return { reason: 'version', message };
 }
 
-export function greetingFrame(self: LinkSelf, to: NodeId, type: GreetingType = 'greeting'): Uint8Array {
+export function handshakeFrame(self: LinkSelf, to: NodeId, type: HandshakeType = 'greeting'): Uint8Array {
   return smallFrame(type, (writer) => {
     for (const text of [self.clusterId(), self.nodeId, to]) writeText(writer, text);
     writer.varint(self.incarnation).varint(self.k).varint(self.m);
@@ -77,7 +77,7 @@ export function greetingFrame(self: LinkSelf, to: NodeId, type: GreetingType = '
 }
 
 /** @throws LinkFault */
-export function readGreeting(payload: Uint8Array): Greeting {
+export function readHandshake(payload: Uint8Array): Handshake {
   return readSmall(payload, (reader) => {
     const clusterId = readText(reader);
     const nodeId = readText(reader);
@@ -93,12 +93,12 @@ export function readGreeting(payload: Uint8Array): Greeting {
 }
 
 /** That of a client has a password, which may be long. */
-export const MAX_GUEST_GREETING_BYTES = 8 * 1024;
+export const MAX_CLIENT_HANDSHAKE_BYTES = 8 * 1024;
 
 /** Of links to the port for clients: what the two ends say first, in frames of this type. */
-export type GuestType = Extract<FrameType, 'client' | 'pubsub' | 'near'>;
+export type ClientLinkType = Extract<FrameType, 'client' | 'pubsub' | 'near'>;
 
-export interface GuestGreeting {
+export interface ClientHandshake {
   readonly clusterId: string;
   /** As the header of HTTP has it; empty: nothing. */
   readonly authorization: string;
@@ -106,9 +106,9 @@ export interface GuestGreeting {
   readonly address: string;
 }
 
-export function guestGreetingFrame(
-  type: GuestType,
-  { clusterId, authorization = '', address = '' }: Partial<GuestGreeting> & Pick<GuestGreeting, 'clusterId'>,
+export function clientHandshakeFrame(
+  type: ClientLinkType,
+  { clusterId, authorization = '', address = '' }: Partial<ClientHandshake> & Pick<ClientHandshake, 'clusterId'>,
 ): Uint8Array {
   return smallFrame(type, (writer) => {
     for (const text of [clusterId, authorization, address]) writeText(writer, text);
@@ -116,7 +116,7 @@ export function guestGreetingFrame(
 }
 
 /** @throws LinkFault */
-export function readGuestGreeting(payload: Uint8Array): GuestGreeting {
+export function readClientHandshake(payload: Uint8Array): ClientHandshake {
   return readSmall(payload, (reader) => {
     return { clusterId: readText(reader), authorization: readText(reader), address: readText(reader) };
   });

@@ -3,7 +3,7 @@
  * hears makes the connection, because a socket of one's own making can read into memory that is used again (connection.ts).
  *
  * Answers travel on the connection of the one who hears them. A peer that has just come back says nothing to this node until this end
- * notices, and everybody who waits for its commits waits for that; so its greeting cuts the pause short (`hurry`).
+ * notices, and everybody who waits for its commits waits for that; so its greeting cuts the pause short (`resetBackoff`).
  */
 import type { DataLinkHandler, DataPeer } from '../../actors/ecc/ports.js';
 import type { Scheduler } from '../../actors/runtime/scheduler.js';
@@ -17,11 +17,11 @@ import { Connection, type ConnectionListener, type ConnectionTimings } from './c
 import { LinkFault, type Frame } from './frame.js';
 import { MAX_PAYLOAD_BYTES, messagesIn } from './message-frames.js';
 import {
-  greetingFrame,
-  readGreeting,
+  handshakeFrame,
+  readHandshake,
   readRefusal,
   refusalFrame,
-  refuseGreeting,
+  refuseHandshake,
   type LinkSelf,
   type Refusal,
 } from './greeting.js';
@@ -34,7 +34,7 @@ export interface LinkTimings extends ConnectionTimings {
 }
 
 /** What all links of a node have in common. */
-export interface LinkParts {
+export interface LinkDeps {
   readonly self: LinkSelf;
   readonly clusterVersion: () => number;
   readonly handler: DataLinkHandler;
@@ -53,7 +53,7 @@ export type OnForwarding = (connection: Connection, from: GroupMember) => Connec
 export class InboundLink {
   readonly peer: DataPeer;
   private readonly address: Address | undefined;
-  private readonly parts: LinkParts;
+  private readonly deps: LinkDeps;
   private connection: Connection | undefined;
   /** The process life that has greeted back on `connection`, and since when it stands. */
   private greeted: { readonly member: GroupMember; readonly sinceMs: number } | undefined;
@@ -67,11 +67,11 @@ export class InboundLink {
   private closed = false;
   private silent = false;
 
-  constructor(peer: DataPeer, parts: LinkParts) {
+  constructor(peer: DataPeer, deps: LinkDeps) {
     this.peer = peer;
     this.address = parseAddress(peer.dataAddress);
-    this.parts = parts;
-    this.pauseMs = parts.timings.firstPauseMs;
+    this.deps = deps;
+    this.pauseMs = deps.timings.firstPauseMs;
     this.dial();
   }
 
@@ -79,9 +79,9 @@ export class InboundLink {
    * `peer` has connected to this node, so it can be connected to as well: the pause is over. For one life of a peer only once in the longest
    * pause, or two ends whose connections break as soon as they stand would drive each other on.
    */
-  hurry(peer: GroupMember): void {
+  resetBackoff(peer: GroupMember): void {
     if (this.closed || (this.greeted !== undefined && this.connection?.isOpen === true)) return;
-    const { scheduler, timings } = this.parts;
+    const { scheduler, timings } = this.deps;
     const nowMs = scheduler.nowMs();
     const { hurried } = this;
     if (hurried !== undefined && sameMember(hurried.member, peer) && nowMs - hurried.atMs < timings.longestPauseMs)
@@ -102,10 +102,10 @@ export class InboundLink {
   }
 
   private dial(): void {
-    const { address, parts, peer } = this;
+    const { address, deps, peer } = this;
     this.cancelRetry = undefined;
     if (address === undefined) {
-      parts.record.warn(
+      deps.record.warn(
         peer.nodeId,
         { peer: peer.nodeId, address: peer.dataAddress },
         'a data address is not host:port',
@@ -113,9 +113,9 @@ export class InboundLink {
       return;
     }
     const connection: Connection = new Connection(
-      (onread) => parts.dialer.connect({ ...address, onread, lookup: lookupHost }),
-      parts.timings,
-      parts.scheduler,
+      (onread) => deps.dialer.connect({ ...address, onread, lookup: lookupHost }),
+      deps.timings,
+      deps.scheduler,
       {
         onFrames: (frames) => this.onFrames(connection, frames),
         onClosed: (fault, cause) => this.onClosed(fault, cause),
@@ -124,12 +124,12 @@ export class InboundLink {
     this.connection = connection;
     // Messages may come right behind the greeting.
     connection.maxPayloadBytes = MAX_PAYLOAD_BYTES;
-    connection.send(greetingFrame(parts.self, peer.nodeId));
+    connection.send(handshakeFrame(deps.self, peer.nodeId));
   }
 
   private onFrames(connection: Connection, frames: readonly Frame[]): boolean {
     let messages: readonly DataMessage[] = [];
-    const { handler, record } = this.parts;
+    const { handler, record } = this.deps;
     for (const { type, payload } of frames) {
       if (type === 'refusal') {
         this.noteRefusal(readRefusal(payload));
@@ -151,9 +151,9 @@ export class InboundLink {
   }
 
   private onGreeting(connection: Connection, payload: Uint8Array): void {
-    const { self, scheduler, handler, record } = this.parts;
-    const greeting = readGreeting(payload);
-    const refusal = refuseGreeting(self, greeting) ?? this.refuseOther(greeting);
+    const { self, scheduler, handler, record } = this.deps;
+    const greeting = readHandshake(payload);
+    const refusal = refuseHandshake(self, greeting) ?? this.refuseOther(greeting);
     if (refusal !== undefined) {
       this.noteRefusal(refusal);
       connection.closeWith(refusalFrame(refusal));
@@ -173,7 +173,7 @@ export class InboundLink {
   }
 
   private noteRefusal({ reason, message }: Refusal): void {
-    const { record } = this.parts;
+    const { record } = this.deps;
     record.countRefusal(reason);
     if (message === this.refusal) return;
     this.refusal = message;
@@ -184,8 +184,8 @@ export class InboundLink {
   }
 
   private onClosed(fault: LinkFault | undefined, cause: string): void {
-    const { greeted, parts, peer } = this;
-    const { record, scheduler, timings } = parts;
+    const { greeted, deps, peer } = this;
+    const { record, scheduler, timings } = deps;
     this.connection = undefined;
     this.greeted = undefined;
     if (fault !== undefined) record.noteFault(peer.nodeId, fault);
@@ -199,6 +199,6 @@ export class InboundLink {
       this.cancelRetry = scheduler.after(this.pauseMs * (0.5 + Math.random()), () => this.dial());
       this.pauseMs = Math.min(timings.longestPauseMs, this.pauseMs * 2);
     }
-    if (greeted !== undefined && !this.silent) parts.handler.onIncoming(greeted.member);
+    if (greeted !== undefined && !this.silent) deps.handler.onIncoming(greeted.member);
   }
 }

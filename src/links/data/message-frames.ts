@@ -5,7 +5,7 @@ import { ByteWriter } from '../../base/byte-writer.js';
 import { LIMITS } from '../../base/limits.js';
 import { dataMessageBytes } from '../../replication/message-codec.js';
 import type { DataMessage } from '../../replication/messages.js';
-import { readTurn, writeTurn } from '../../replication/turn-codec.js';
+import { decodeMessageBatch, encodeMessageBatch } from '../../replication/turn-codec.js';
 import { FRAME_HEADER_BYTES, LinkFault, PAYLOAD_UNIT_BYTES, sealFrame } from './frame.js';
 
 /** The count of messages, and padding. */
@@ -17,7 +17,7 @@ export const MAX_PAYLOAD_BYTES = LIMITS.maxDataMessageBytes + FRAMING_BYTES;
 export interface Framing {
   /** What they are written in, and may be given back to. */
   readonly buffers: BufferPool;
-  /** See `writeTurn`. */
+  /** See `encodeMessageBatch`. */
   readonly joinsPartitions: boolean;
 }
 
@@ -46,7 +46,7 @@ export function frameOf(
   { buffers, joinsPartitions }: Framing,
 ): Uint8Array<ArrayBuffer> {
   const writer = new ByteWriter(buffers.take(FRAME_HEADER_BYTES + FRAMING_BYTES + sizeBytes));
-  writeTurn(writer.skip(FRAME_HEADER_BYTES), messages, joinsPartitions);
+  encodeMessageBatch(writer.skip(FRAME_HEADER_BYTES), messages, joinsPartitions);
   const frame = writer.align(PAYLOAD_UNIT_BYTES).finishView();
   sealFrame('messages', frame);
   return frame;
@@ -56,7 +56,7 @@ export function frameOf(
 export function messagesIn(payload: Uint8Array): DataMessage[] {
   try {
     const reader = new ByteReader(payload);
-    const messages = readTurn(reader);
+    const messages = decodeMessageBatch(reader);
     reader.align(PAYLOAD_UNIT_BYTES);
     reader.end();
     return messages;

@@ -78,7 +78,7 @@ export function writeAnswer(writer: ByteWriter, answer: Answer): void {
       writeMaybe(writer, answer.value);
       return;
     case 'transaction':
-      if (answer.told !== undefined) writer.uint8(SCRIPTED).lengthAndBytes(answer.told);
+      if (answer.encodedReply !== undefined) writer.uint8(SCRIPTED).lengthAndBytes(answer.encodedReply);
       writer.uint8(ANSWER.transaction).varint(answer.replies === null ? 0 : answer.replies.length + 1);
       for (const reply of answer.replies ?? []) {
         writeAnswer(
@@ -182,9 +182,9 @@ export function readAnswer(reader: ByteReader): Answer {
       return { type: 'change-hash', count, version, value: null, ...readMaybe(reader, 'value') };
     }
     case SCRIPTED: {
-      const told = reader.lengthAndBytes();
+      const encodedReply = reader.lengthAndBytes();
       if (reader.uint8() !== ANSWER.transaction) throw new MalformedBytes('only a transaction has a script');
-      return { ...readTransactionAnswer(reader), told };
+      return { ...readTransactionAnswer(reader), encodedReply };
     }
     case ANSWER.transaction:
       return readTransactionAnswer(reader);
@@ -210,9 +210,9 @@ export function readAnswer(reader: ByteReader): Answer {
         entries.push({ key, value, version, ttlMs: readTime(reader) });
       }
       for (let left = kind === ANSWER.scan ? 0 : reader.varint(); left > 0; left--) {
-        const told = reader.varint();
-        const place = kind === SCAN_WITH_COLLECTIONS ? Math.floor(told / COLLECTION_STEP) : told;
-        const of = readCollection(kind === SCAN_WITH_COLLECTIONS ? told % COLLECTION_STEP : 0);
+        const encodedReply = reader.varint();
+        const place = kind === SCAN_WITH_COLLECTIONS ? Math.floor(encodedReply / COLLECTION_STEP) : encodedReply;
+        const of = readCollection(kind === SCAN_WITH_COLLECTIONS ? encodedReply % COLLECTION_STEP : 0);
         const entry = entries[place];
         if (entry === undefined) throw new MalformedBytes('a hash that is no entry of its page');
         entries[place] = { ...entry, isHash: true, ...(of === 'hash' ? {} : { of }) };

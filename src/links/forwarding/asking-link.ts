@@ -36,7 +36,7 @@ export interface Introduction {
   refuse(answer: Uint8Array): Refusal | undefined;
 }
 
-export interface AskingParts {
+export interface RpcClientDeps {
   readonly introduction: Introduction;
   readonly scheduler: Scheduler;
   readonly timings: ConnectionTimings;
@@ -63,7 +63,7 @@ interface Open {
   /** When this end gives up, on the scheduler's clock. */
   readonly deadlineMs: number;
   /** Whether it was written to the socket, so that the node may do it. */
-  exposed: boolean;
+  mayHaveApplied: boolean;
   settled: boolean;
   readonly caller: Caller;
 }
@@ -74,8 +74,8 @@ interface Open {
  * Outcomes: a request is definitely not done (UNREACHABLE) until it is written to the socket; from then on a broken link leaves a write's
  * outcome unknown, unless the node has said in a last frame that it would do nothing more (SHUTTING_DOWN).
  */
-export class AskingLink implements ConnectionListener {
-  private readonly parts: AskingParts;
+export class RpcClient implements ConnectionListener {
+  private readonly deps: RpcClientDeps;
   private readonly connection: Connection;
   /** Neither answered nor given up. */
   private pending = 0;
@@ -94,12 +94,12 @@ export class AskingLink implements ConnectionListener {
   private usedMs: number;
   private nextNumber = 0;
 
-  constructor(address: Address, parts: AskingParts) {
-    const { introduction, scheduler, timings } = parts;
-    this.parts = parts;
+  constructor(address: Address, deps: RpcClientDeps) {
+    const { introduction, scheduler, timings } = deps;
+    this.deps = deps;
     this.usedMs = scheduler.nowMs();
     this.connection = new Connection(
-      (onread) => parts.dialer.connect({ ...address, onread, lookup: lookupHost }),
+      (onread) => deps.dialer.connect({ ...address, onread, lookup: lookupHost }),
       timings,
       scheduler,
       this,
@@ -108,11 +108,11 @@ export class AskingLink implements ConnectionListener {
   }
 
   private get name(): string {
-    return this.parts.introduction.name;
+    return this.deps.introduction.name;
   }
 
   /** Requests that are neither answered nor given up. */
-  get underWay(): number {
+  get inProgress(): number {
     return this.pending;
   }
 
@@ -137,7 +137,7 @@ export class AskingLink implements ConnectionListener {
       const limits = `the limits are ${LIMITS.maxRequestsInFlight} and ${LIMITS.maxForwardBacklogBytes}`;
       return caller.onFailure(new DcacheError('OVERLOADED', `${told}, ${limits}; send again a little later`));
     }
-    this.usedMs = this.parts.scheduler.nowMs();
+    this.usedMs = this.deps.scheduler.nowMs();
     const deadlineMs = this.usedMs + timeoutMs + GRACE_MS;
     this.queue.push({
       request,
@@ -145,7 +145,7 @@ export class AskingLink implements ConnectionListener {
       bytes,
       timeoutMs,
       deadlineMs,
-      exposed: false,
+      mayHaveApplied: false,
       settled: false,
       caller,
     });
@@ -168,7 +168,7 @@ export class AskingLink implements ConnectionListener {
       if (type === 'refusal' && !this.greeted) {
         this.refusal = readRefusal(payload).message;
         this.connection.close();
-      } else if (type === this.parts.introduction.type && !this.greeted) this.onGreeting(payload);
+      } else if (type === this.deps.introduction.type && !this.greeted) this.onGreeting(payload);
       else if (type === 'answers' && this.greeted) {
         for (const { id, answer } of answersIn(payload)) {
           this.onAnswer(id, answer);
@@ -182,14 +182,14 @@ export class AskingLink implements ConnectionListener {
 
   onClosed(fault: LinkFault | undefined, cause: string): void {
     this.failAll((open) => brokenError(open, `the link to ${this.name} broke (${cause})`));
-    if (this.refusal !== undefined) this.parts.onOver({ type: 'refused', cause: this.refusal });
-    else if (!this.greeted) this.parts.onOver({ type: 'not-made', cause });
-    else this.parts.onOver({ type: fault === undefined ? 'ended' : 'fault', cause });
+    if (this.refusal !== undefined) this.deps.onOver({ type: 'refused', cause: this.refusal });
+    else if (!this.greeted) this.deps.onOver({ type: 'not-made', cause });
+    else this.deps.onOver({ type: fault === undefined ? 'ended' : 'fault', cause });
   }
 
   private onGreeting(payload: Uint8Array): void {
-    const { parts, connection } = this;
-    const refusal = parts.introduction.refuse(payload);
+    const { deps, connection } = this;
+    const refusal = deps.introduction.refuse(payload);
     if (refusal !== undefined) {
       this.refusal = refusal.message;
       connection.closeWith(refusalFrame(refusal));
@@ -211,8 +211,8 @@ export class AskingLink implements ConnectionListener {
     if (answer.type === 'failed') open.caller.onFailure(answer.error);
     else if (answer.type !== 'by-session') open.caller.onReply(answer);
     else {
-      const leftMs = Math.floor(open.deadlineMs - GRACE_MS - this.parts.scheduler.nowMs());
-      this.parts.askBySession(open.request, Math.max(1, leftMs), open.caller);
+      const leftMs = Math.floor(open.deadlineMs - GRACE_MS - this.deps.scheduler.nowMs());
+      this.deps.askBySession(open.request, Math.max(1, leftMs), open.caller);
     }
   }
 
@@ -225,13 +225,13 @@ export class AskingLink implements ConnectionListener {
   private flushLater(): void {
     if (this.flushScheduled) return;
     this.flushScheduled = true;
-    this.parts.scheduler.whenGathered(this.flush);
+    this.deps.scheduler.whenGathered(this.flush);
   }
 
   private readonly flush = (): void => {
     this.flushScheduled = false;
     const { connection, frames, queue } = this;
-    const nowMs = this.parts.scheduler.nowMs();
+    const nowMs = this.deps.scheduler.nowMs();
     let taken = 0;
     while (taken < queue.length && this.mayWrite) {
       for (; taken < queue.length && this.hasFreeId && !frames.isFull; taken++) {
@@ -255,7 +255,7 @@ export class AskingLink implements ConnectionListener {
   private write(open: Open, nowMs: number): void {
     this.queueBytes -= open.bytes;
     if (open.settled) return;
-    open.exposed = true;
+    open.mayHaveApplied = true;
     const id = this.freeIds.pop() ?? this.written.length;
     this.written[id] = open;
     const timeoutMs = Math.max(1, Math.floor(open.deadlineMs - GRACE_MS - nowMs));
@@ -279,9 +279,9 @@ export class AskingLink implements ConnectionListener {
   private sweepLater(): void {
     if (this.sweeping) return;
     this.sweeping = true;
-    this.parts.scheduler.after(SWEEP_MS, () => {
+    this.deps.scheduler.after(SWEEP_MS, () => {
       this.sweeping = false;
-      const nowMs = this.parts.scheduler.nowMs();
+      const nowMs = this.deps.scheduler.nowMs();
       this.giveUp(
         ({ deadlineMs }) => deadlineMs <= nowMs,
         (open) => timeoutError(open, this.name, open.timeoutMs),

@@ -3,18 +3,18 @@ import { parseAddress } from '../../base/address.js';
 import type { Caller, KvRequest } from '../../store/requests.js';
 import type { ConnectionTimings } from '../data/connection.js';
 import {
-  type GuestGreeting,
-  guestGreetingFrame,
-  MAX_GUEST_GREETING_BYTES,
-  readGuestGreeting,
+  type ClientHandshake,
+  clientHandshakeFrame,
+  MAX_CLIENT_HANDSHAKE_BYTES,
+  readClientHandshake,
 } from '../data/greeting.js';
 import { realScheduler } from '../../system/real-timers.js';
 import type { Dialer } from '../../security/dialer.js';
-import { AskingLink, type Introduction, type LinkEnd } from './asking-link.js';
+import { RpcClient, type Introduction, type LinkEnd } from './asking-link.js';
 
-const TIMINGS: ConnectionTimings = { pulseMs: 1_000, greetingMs: 2_000 };
+const TIMINGS: ConnectionTimings = { keepaliveMs: 1_000, greetingMs: 2_000 };
 
-export interface ClientLinkParts {
+export interface ClientLinkDeps {
   /** Of the cluster that is meant. */
   readonly clusterId: string;
   readonly dialer: Dialer;
@@ -24,23 +24,23 @@ export interface ClientLinkParts {
 }
 
 /** Undefined where none can be made. */
-export function dialClientLink(address: string, parts: ClientLinkParts): AskingLink | undefined {
-  const { clusterId, dialer } = parts;
+export function dialClientLink(address: string, deps: ClientLinkDeps): RpcClient | undefined {
+  const { clusterId, dialer } = deps;
   const target = parseAddress(address);
   const authorization = dialer.callHeaders?.['authorization'] ?? '';
-  const introduction = guestIntroduction(address, { clusterId, authorization, address: '' });
-  if (target === undefined || introduction.greeting.length > MAX_GUEST_GREETING_BYTES) return undefined;
-  return new AskingLink(target, { ...parts, scheduler: realScheduler, timings: TIMINGS, introduction });
+  const introduction = clientIntroduction(address, { clusterId, authorization, address: '' });
+  if (target === undefined || introduction.greeting.length > MAX_CLIENT_HANDSHAKE_BYTES) return undefined;
+  return new RpcClient(target, { ...deps, scheduler: realScheduler, timings: TIMINGS, introduction });
 }
 
 /** For a link to the client port at `address`. */
-export function guestIntroduction(address: string, guest: GuestGreeting): Introduction {
+export function clientIntroduction(address: string, guest: ClientHandshake): Introduction {
   return {
     name: address,
-    greeting: guestGreetingFrame('client', guest),
+    greeting: clientHandshakeFrame('client', guest),
     type: 'client',
     refuse: (answer) => {
-      const { clusterId: other } = readGuestGreeting(answer);
+      const { clusterId: other } = readClientHandshake(answer);
       return other === guest.clusterId ? undefined : { reason: 'cluster', message: `${address} belongs to ${other}` };
     },
   };

@@ -7,27 +7,27 @@ import type { RpcServer } from '../../actors/rpc-server.js';
 import { eventLoopScheduler } from '../../actors/runtime/scheduler.js';
 import { asDcacheError, DcacheError } from '../../base/errors.js';
 import type { Logger } from '../../base/log.js';
-import type { Identity, Visitor } from '../../service/access.js';
+import type { Identity, AuthContext } from '../../service/access.js';
 import { NearSession } from '../../service/near/near-session.js';
 import { Connection, type ConnectionListener, type ConnectionTimings } from '../data/connection.js';
 import { type Frame, LinkFault } from '../data/frame.js';
 import {
-  guestGreetingFrame,
-  type GuestGreeting,
-  type GuestType,
-  MAX_GUEST_GREETING_BYTES,
-  readGuestGreeting,
+  clientHandshakeFrame,
+  type ClientHandshake,
+  type ClientLinkType,
+  MAX_CLIENT_HANDSHAKE_BYTES,
+  readClientHandshake,
   refusalFrame,
 } from '../data/greeting.js';
 import { TO_HOLDER, TO_NODE } from '../near/near-codec.js';
 import { NearEnd } from '../near/near-link.js';
-import { guestOf } from '../pubsub/guest.js';
+import { linkSubscriberOf } from '../pubsub/guest.js';
 import type { PubSub } from '../pubsub/pubsub.js';
-import { visitorWith } from '../../security/basic-login.js';
+import { authContextWith } from '../../security/basic-login.js';
 import { ForwardingServer } from './forwarding-server.js';
 
 /** A client may be busy with something else for seconds. */
-const TIMINGS: ConnectionTimings = { pulseMs: 5_000, greetingMs: 2_000 };
+const TIMINGS: ConnectionTimings = { keepaliveMs: 5_000, greetingMs: 2_000 };
 
 export class ClientLinks {
   private readonly service: RpcServer;
@@ -50,7 +50,7 @@ export class ClientLinks {
       eventLoopScheduler,
       new Arrival((type, greeting) => void this.admit(connection, type, greeting, { identity, from })),
     );
-    connection.maxPayloadBytes = MAX_GUEST_GREETING_BYTES;
+    connection.maxPayloadBytes = MAX_CLIENT_HANDSHAKE_BYTES;
   }
 
   /** Takes no more links; what has been accepted is answered, for at most `graceMs`. */
@@ -62,8 +62,8 @@ export class ClientLinks {
   /** Never rejects. Whoever may not come in is told why. */
   private async admit(
     connection: Connection,
-    type: GuestType,
-    { clusterId, authorization, address }: GuestGreeting,
+    type: ClientLinkType,
+    { clusterId, authorization, address }: ClientHandshake,
     { identity, from }: { readonly identity: Identity; readonly from: string },
   ): Promise<void> {
     const { service } = this;
@@ -71,39 +71,43 @@ export class ClientLinks {
       service.checkCluster(clusterId);
       service.checkFounded(clusterId);
       const said = authorization === '' ? undefined : authorization;
-      const visitor = await visitorWith(service.access, { authorization: said, identity, from });
-      visitor.checkConnection(address !== '');
+      const authContext = await authContextWith(service.access, { authorization: said, identity, from });
+      authContext.checkConnection(address !== '');
       // A node that has just started would refuse every channel.
       if (type === 'pubsub' && address === '') await service.access.untilKnown();
       if (!connection.isOpen) return;
       const heir =
         type === 'client'
-          ? this.takeForRequests(connection, visitor, address)
+          ? this.takeForRequests(connection, authContext, address)
           : type === 'near'
-            ? this.takeNear(connection, visitor)
-            : this.takeForChannels(connection, visitor, address);
+            ? this.takeNear(connection, authContext)
+            : this.takeForChannels(connection, authContext, address);
       if (heir === undefined) return connection.close();
       connection.handTo(heir);
-      connection.send(guestGreetingFrame(type, { clusterId }));
+      connection.send(clientHandshakeFrame(type, { clusterId }));
       connection.establish();
     } catch (error) {
       connection.closeWith(refusalFrame({ reason: 'other', message: asDcacheError(error).message }));
     }
   }
 
-  private takeForRequests(connection: Connection, visitor: Visitor, address: string): ConnectionListener | undefined {
-    if (address === '') return this.links.take(connection, { name: visitor.address, visitor, forwards: false });
-    if (visitor.mayForward) return this.links.take(connection, { name: address, visitor, forwards: true });
+  private takeForRequests(
+    connection: Connection,
+    authContext: AuthContext,
+    address: string,
+  ): ConnectionListener | undefined {
+    if (address === '') return this.links.take(connection, { name: authContext.address, authContext, forwards: false });
+    if (authContext.mayForward) return this.links.take(connection, { name: address, authContext, forwards: true });
     throw new DcacheError('NOT_ALLOWED', 'only nodes of this cluster pass on the requests of others');
   }
 
-  private takeNear(connection: Connection, visitor: Visitor): ConnectionListener {
+  private takeNear(connection: Connection, authContext: AuthContext): ConnectionListener {
     const { service } = this;
-    visitor.may('read');
+    authContext.may('read');
     const session: NearSession = new NearSession({
-      read: (key) => service.readAtOnce(visitor, { type: 'get', key }, false),
+      read: (key) => service.tryFastGet(authContext, { type: 'get', key }, false),
       holdable: (key) => service.plane.holdable?.(key),
-      whenSettled: (key, then) => service.whenSettled(visitor, key, then),
+      whenSettled: (key, then) => service.whenSettled(authContext, key, then),
       send: (message) => end.send(message),
       scheduler: eventLoopScheduler,
       metrics: service.metrics,
@@ -122,20 +126,24 @@ export class ClientLinks {
     return end;
   }
 
-  private takeForChannels(connection: Connection, visitor: Visitor, address: string): ConnectionListener | undefined {
+  private takeForChannels(
+    connection: Connection,
+    authContext: AuthContext,
+    address: string,
+  ): ConnectionListener | undefined {
     if (this.pubSub === undefined) return undefined;
-    if (address === '') return guestOf(this.pubSub, connection, visitor);
-    if (visitor.mayForward) return this.pubSub.take(connection, address);
+    if (address === '') return linkSubscriberOf(this.pubSub, connection, authContext);
+    if (authContext.mayForward) return this.pubSub.take(connection, address);
     throw new DcacheError('NOT_ALLOWED', 'only nodes of this cluster tell one another what was published');
   }
 }
 
 /** Hears somebody until he has said who he is. */
 class Arrival implements ConnectionListener {
-  private readonly onGreeting: (type: GuestType, greeting: GuestGreeting) => void;
+  private readonly onGreeting: (type: ClientLinkType, greeting: ClientHandshake) => void;
   private hasGreeted = false;
 
-  constructor(onGreeting: (type: GuestType, greeting: GuestGreeting) => void) {
+  constructor(onGreeting: (type: ClientLinkType, greeting: ClientHandshake) => void) {
     this.onGreeting = onGreeting;
   }
 
@@ -146,7 +154,7 @@ class Arrival implements ConnectionListener {
       throw new LinkFault('malformed', 'a client greets once, and waits for the answer');
     }
     this.hasGreeted = true;
-    this.onGreeting(first.type, readGuestGreeting(first.payload));
+    this.onGreeting(first.type, readClientHandshake(first.payload));
     return true;
   }
 

@@ -7,7 +7,7 @@ import type { RpcServer } from '../../actors/rpc-server.js';
 import type { Connection, ConnectionListener } from '../data/connection.js';
 import { LIMITS } from '../../base/limits.js';
 import { pinning, releaseReply } from '../../store/requests.js';
-import type { Visitor } from '../../service/access.js';
+import type { AuthContext } from '../../service/access.js';
 import type { KvAnswer } from '../../service/ask.js';
 import { emptyFrame, LinkFault, type Frame } from '../data/frame.js';
 import type { Answer } from './answer-codec.js';
@@ -17,7 +17,7 @@ import { type AskedRequest, FrameWriter, isSmall, MAX_PAYLOAD_BYTES, requestsIn 
 export interface Asker {
   /** For people. */
   readonly name: string;
-  readonly visitor: Visitor;
+  readonly authContext: AuthContext;
   /** He asks for others, who have been looked at where they came in. */
   readonly forwards: boolean;
 }
@@ -121,8 +121,8 @@ class AnsweringLink implements ConnectionListener {
 
   onFrames(frames: readonly Frame[]): boolean {
     // He says who he is with each link that he makes.
-    const { visitor, forwards } = this.asker;
-    if (visitor.mustComeAgain || (forwards && !visitor.mayForward)) this.shutDown();
+    const { authContext, forwards } = this.asker;
+    if (authContext.mustComeAgain || (forwards && !authContext.mayForward)) this.shutDown();
     for (const { type, payload } of frames) {
       if (type !== 'requests') throw new LinkFault('malformed', `a frame of type ${type} where none is expected`);
       if (this.stopping) continue;
@@ -138,13 +138,13 @@ class AnsweringLink implements ConnectionListener {
 
   private serve({ id, timeoutMs, request }: AskedRequest): void {
     if (!isSmall(request)) return this.add(id, BY_SESSION);
-    const { visitor, forwards } = this.asker;
-    const known = request.type === 'get' ? this.service.readAtOnce(visitor, request, forwards) : undefined;
+    const { authContext, forwards } = this.asker;
+    const known = request.type === 'get' ? this.service.tryFastGet(authContext, request, forwards) : undefined;
     if (known !== undefined) return this.add(id, this.answerOf(known));
     this.open++;
     // A large value is not copied to find out that it is one.
     const asked = request.type === 'get' ? pinning(request) : request;
-    this.service.ask(visitor, asked, timeoutMs, forwards, new LinkRequest(id, this.onOutcome));
+    this.service.ask(authContext, asked, timeoutMs, forwards, new LinkRequest(id, this.onOutcome));
   }
 
   private readonly onOutcome = (id: number, outcome: KvAnswer | DcacheError): void => {

@@ -15,11 +15,11 @@ import type { Counter, Metrics } from '../../base/metrics.js';
 import type { Caller, KvRequest } from '../../store/requests.js';
 import type { ConnectionTimings } from '../data/connection.js';
 import { DEFAULT_TIMINGS } from '../data/data-links.js';
-import { greetingFrame, type LinkSelf, readGreeting, refuseGreeting } from '../data/greeting.js';
+import { handshakeFrame, type LinkSelf, readHandshake, refuseHandshake } from '../data/greeting.js';
 import { SessionForwarder } from '../../grpc/session-forwarder.js';
 import { type Dialer, PLAIN } from '../../security/dialer.js';
-import { AskingLink, type Introduction, type LinkEnd } from './asking-link.js';
-import { guestIntroduction } from './client-link.js';
+import { RpcClient, type Introduction, type LinkEnd } from './asking-link.js';
+import { clientIntroduction } from './client-link.js';
 import { isSmall } from './kv-frames.js';
 
 /** From the end of a link, or a try for one, to the next. */
@@ -28,12 +28,12 @@ const PAUSE_MS = 1_000;
 const UNUSED_MS = 30_000;
 
 /** A node without a data port. */
-interface GuestSelf extends Pick<LinkSelf, 'clusterId'> {
+interface ClientSelf extends Pick<LinkSelf, 'clusterId'> {
   readonly clientAddress: string;
 }
 
 export interface LinkForwarderOptions {
-  readonly self: LinkSelf | GuestSelf;
+  readonly self: LinkSelf | ClientSelf;
   readonly logger: Logger;
   readonly metrics: Metrics;
   readonly scheduler?: Scheduler;
@@ -42,14 +42,14 @@ export interface LinkForwarderOptions {
 }
 
 export class LinkForwarder implements Forwarder {
-  private readonly self: LinkSelf | GuestSelf;
+  private readonly self: LinkSelf | ClientSelf;
   private readonly logger: Logger;
   private readonly scheduler: Scheduler;
   private readonly timings: ConnectionTimings;
   private readonly dialer: Dialer;
   private readonly sessions: SessionForwarder;
   /** By client address, those that are being made included. */
-  private readonly links = new Map<string, AskingLink>();
+  private readonly links = new Map<string, RpcClient>();
   /** By client address: when a link may be made again. */
   private readonly pausedUntilMs = new Map<string, number>();
   /** Why a link was refused last, by client address; told once. */
@@ -104,12 +104,12 @@ export class LinkForwarder implements Forwarder {
   private maybeLink(clientAddress: string): void {
     const nowMs = this.scheduler.nowMs();
     if (nowMs < (this.pausedUntilMs.get(clientAddress) ?? 0)) return;
-    const door = this.doorOf(clientAddress);
+    const door = this.endpointOf(clientAddress);
     const address = parseAddress(door?.address ?? '');
     if (door === undefined || address === undefined || this.closed) return;
     const { introduction } = door;
     for (const link of this.links.values()) if (link.lastUsedMs < nowMs - UNUSED_MS) link.close();
-    const link = new AskingLink(address, {
+    const link = new RpcClient(address, {
       introduction,
       scheduler: this.scheduler,
       timings: this.timings,
@@ -127,11 +127,11 @@ export class LinkForwarder implements Forwarder {
   }
 
   /** Where that node takes links; undefined: it has not said so. */
-  private doorOf(address: string): { readonly address: string; readonly introduction: Introduction } | undefined {
+  private endpointOf(address: string): { readonly address: string; readonly introduction: Introduction } | undefined {
     const { self, sessions } = this;
     if ('clientAddress' in self) {
       const guest = { clusterId: self.clusterId(), authorization: '', address: self.clientAddress };
-      return sessions.takesLinks(address) ? { address, introduction: guestIntroduction(address, guest) } : undefined;
+      return sessions.takesLinks(address) ? { address, introduction: clientIntroduction(address, guest) } : undefined;
     }
     const peer = sessions.linkPeer(address);
     return peer && { address: peer.dataAddress, introduction: this.introductionTo(self, peer) };
@@ -140,11 +140,11 @@ export class LinkForwarder implements Forwarder {
   private introductionTo(self: LinkSelf, { nodeId, dataAddress }: DataPeer): Introduction {
     return {
       name: nodeId,
-      greeting: greetingFrame(self, nodeId, 'forwarding'),
+      greeting: handshakeFrame(self, nodeId, 'forwarding'),
       type: 'forwarding',
       refuse: (answer) => {
-        const greeting = readGreeting(answer);
-        if (greeting.nodeId === nodeId) return refuseGreeting(self, greeting);
+        const greeting = readHandshake(answer);
+        if (greeting.nodeId === nodeId) return refuseHandshake(self, greeting);
         return { reason: 'node', message: `${dataAddress} should be ${nodeId}, but is ${greeting.nodeId}` };
       },
     };

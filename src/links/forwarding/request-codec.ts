@@ -10,7 +10,7 @@ import { assertNever } from '../../base/assert.js';
 import { MalformedBytes, type ByteReader } from '../../base/byte-reader.js';
 import type { ByteWriter } from '../../base/byte-writer.js';
 import { fromLatin1, toLatin1 } from '../../base/bytes.js';
-import { decodeChange, decodeQuestion, encodeChange, encodeQuestion } from '../../store/hashes/hash-codec.js';
+import { decodeChange, decodeFieldQuery, encodeChange, encodeFieldQuery } from '../../store/hashes/hash-codec.js';
 import {
   ALWAYS,
   FOREVER,
@@ -82,7 +82,7 @@ export function writeRequest(writer: ByteWriter, request: KvRequest): void {
   }
   if (request.type === 'get' && request.hash !== undefined) {
     writer.uint8(GET_HASH).lengthAndBytes(request.key);
-    return encodeQuestion(writer, request.hash);
+    return encodeFieldQuery(writer, request.hash);
   }
   writer.uint8(REQUEST[request.type]);
   switch (request.type) {
@@ -171,7 +171,7 @@ export function readRequest(reader: ByteReader): KvRequest {
     }
     case GET_HASH: {
       const key = reader.lengthAndBytes();
-      return { type: 'get', key, hash: decodeQuestion(reader) };
+      return { type: 'get', key, hash: decodeFieldQuery(reader) };
     }
     case NOTING_MISS: {
       const next = reader.peek();

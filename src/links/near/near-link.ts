@@ -6,13 +6,13 @@ import { LIMITS } from '../../base/limits.js';
 import type { ToHolder, ToNode } from '../../service/near/messages.js';
 import { Connection, type ConnectionListener, type ConnectionTimings } from '../data/connection.js';
 import { type Frame, FRAME_HEADER_BYTES, LinkFault, PAYLOAD_UNIT_BYTES, sealFrame } from '../data/frame.js';
-import { guestGreetingFrame } from '../data/greeting.js';
+import { clientHandshakeFrame } from '../data/greeting.js';
 import { lookupHost } from '../host-names.js';
 import { clearTimeout, realScheduler, setImmediate, setTimeout } from '../../system/real-timers.js';
 import type { Dialer } from '../../security/dialer.js';
 import { messagesIn, type NearCodec, TO_HOLDER, TO_NODE } from './near-codec.js';
 
-const TIMINGS: ConnectionTimings = { pulseMs: 2_000, greetingMs: 2_000 };
+const TIMINGS: ConnectionTimings = { keepaliveMs: 2_000, greetingMs: 2_000 };
 const HEADER_ROOM = new Uint8Array(FRAME_HEADER_BYTES);
 /** So much does not wait for the end of the turn. */
 const FULL_BYTES = 64 * 1024;
@@ -105,7 +105,7 @@ export class NearLink implements ConnectionListener {
       this,
     );
     const authorization = dialer.callHeaders?.['authorization'] ?? '';
-    this.connection.send(guestGreetingFrame('near', { clusterId, authorization }));
+    this.connection.send(clientHandshakeFrame('near', { clusterId, authorization }));
   }
 
   get isReady(): boolean {

@@ -6,7 +6,7 @@ import { type Frame, LinkFault } from '../data/frame.js';
 import type { Message } from './channels.js';
 import { type Answer, Batch, type Question, questionsIn } from './questions.js';
 
-export interface AnsweringParts {
+export interface AnsweringDeps {
   readonly connection: Connection;
   /** May throw, or reject with, a DcacheError. */
   answer(question: Question, number: number): Answer | Promise<Answer>;
@@ -14,14 +14,14 @@ export interface AnsweringParts {
   onClosed(fault: LinkFault | undefined): void;
 }
 
-export class AnsweringEnd implements ConnectionListener {
-  private readonly parts: AnsweringParts;
+export class PubSubResponder implements ConnectionListener {
+  private readonly deps: AnsweringDeps;
   private readonly answers = new Batch();
   private readonly messages = new Batch();
   private isFlushDue = false;
 
-  constructor(parts: AnsweringParts) {
-    this.parts = parts;
+  constructor(deps: AnsweringDeps) {
+    this.deps = deps;
   }
 
   onFrames(frames: readonly Frame[]): boolean {
@@ -33,7 +33,7 @@ export class AnsweringEnd implements ConnectionListener {
   }
 
   onClosed(fault: LinkFault | undefined): void {
-    this.parts.onClosed(fault);
+    this.deps.onClosed(fault);
   }
 
   /** Tells what was published. @param number of the question that asked for it */
@@ -46,7 +46,7 @@ export class AnsweringEnd implements ConnectionListener {
     const refuse = (error: unknown): void =>
       this.add(number, { numbers: [], names: [], failure: asDcacheError(error) });
     try {
-      const answer = this.parts.answer(question, number);
+      const answer = this.deps.answer(question, number);
       if (answer instanceof Promise) answer.then((found) => this.add(number, found), refuse);
       else this.add(number, answer);
     } catch (error) {
@@ -65,7 +65,7 @@ export class AnsweringEnd implements ConnectionListener {
     this.isFlushDue = true;
     setImmediate(() => {
       this.isFlushDue = false;
-      const { connection } = this.parts;
+      const { connection } = this.deps;
       if (!this.answers.isEmpty) connection.send(this.answers.take('answers'));
       if (!this.messages.isEmpty) connection.send(this.messages.take('messages'));
       const { backlogBytes } = connection;

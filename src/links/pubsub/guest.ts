@@ -1,9 +1,9 @@
 /** A client of our own library on its link: what it listens to, and may publish. */
 import { DcacheError } from '../../base/errors.js';
-import type { Visitor } from '../../service/access.js';
+import type { AuthContext } from '../../service/access.js';
 import type { Connected } from '../../reports/activity/connected-clients.js';
 import type { Connection, ConnectionListener } from '../data/connection.js';
-import { AnsweringEnd } from './answering-end.js';
+import { PubSubResponder } from './answering-end.js';
 import type { Message, Subject, Subscriber } from './channels.js';
 import { MAX_PAYLOAD_BYTES } from './peer-link.js';
 import type { PubSub } from './pubsub.js';
@@ -18,21 +18,21 @@ interface Listening extends Subscriber {
 }
 
 /** Returns who hears what comes next on the connection. */
-export function guestOf(pubSub: PubSub, connection: Connection, visitor: Visitor): ConnectionListener {
+export function linkSubscriberOf(pubSub: PubSub, connection: Connection, authContext: AuthContext): ConnectionListener {
   /** By the number of the question that has begun it. */
   const listening = new Map<number, Listening>();
 
   const requireName = (name: Uint8Array, subject?: Subject): void => {
-    if (mayUseChannel(visitor, name, subject)) return;
+    if (mayUseChannel(authContext, name, subject)) return;
     throw new DcacheError('NOT_ALLOWED', `the user may not use the channel "${Buffer.from(name).toString()}"`);
   };
 
   const listen = async (number: number, subject: Subject, view: Uint8Array): Promise<Answer> => {
-    visitor.may('read');
+    authContext.may('read');
     requireName(view, subject);
     const name = Uint8Array.from(view);
     const onMessage = (message: Message): void => {
-      if (mayUseChannel(visitor, message.channel)) end.tell(number, message);
+      if (mayUseChannel(authContext, message.channel)) end.tell(number, message);
     };
     const one = { subject, name, onMessage };
     listening.set(number, one);
@@ -54,20 +54,20 @@ export function guestOf(pubSub: PubSub, connection: Connection, visitor: Visitor
     }
     if (question.type !== 'publish') throw new DcacheError('NOT_ALLOWED', 'only nodes of this cluster ask that');
     const { isSharded, channel, data } = question;
-    visitor.may('write');
+    authContext.may('write');
     requireName(channel);
     return pubSub.publish(isSharded, channel, data).then((receivers) => ({ numbers: [receivers], names: [] }));
   };
 
   const describe = (): Connected => {
-    const { from, user } = visitor;
+    const { from, user } = authContext;
     return { from, protocol: 'gRPC', user: user?.name ?? '', listening: Number(listening.size > 0) };
   };
   pubSub.guests.set(connection, describe);
   // Nobody unknown has the node keep memory for him.
-  if (visitor.isFree() || visitor.user !== undefined) connection.maxPayloadBytes = MAX_PAYLOAD_BYTES;
+  if (authContext.isFree() || authContext.user !== undefined) connection.maxPayloadBytes = MAX_PAYLOAD_BYTES;
 
-  const end = new AnsweringEnd({
+  const end = new PubSubResponder({
     connection,
     answer,
     onClosed: () => {

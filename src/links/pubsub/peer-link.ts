@@ -5,23 +5,23 @@
  */
 import { parseAddress } from '../../base/address.js';
 import { LIMITS } from '../../base/limits.js';
-import type { LineKeeper, Ticket } from '../../service/waiting/lines.js';
+import type { WaitQueueOwner, Ticket } from '../../service/waiting/lines.js';
 import { Connection, type ConnectionListener, type ConnectionTimings } from '../data/connection.js';
 import { type Frame, LinkFault } from '../data/frame.js';
-import { guestGreetingFrame, type GuestGreeting, readGuestGreeting, readRefusal } from '../data/greeting.js';
+import { clientHandshakeFrame, type ClientHandshake, readClientHandshake, readRefusal } from '../data/greeting.js';
 import { lookupHost } from '../host-names.js';
 import { realScheduler, setImmediate } from '../../system/real-timers.js';
 import type { Dialer } from '../../security/dialer.js';
 import type { Message } from './channels.js';
 import { type Answer, answersIn, Batch, messagesIn, type Question } from './questions.js';
 
-const TIMINGS: ConnectionTimings = { pulseMs: 1_000, greetingMs: 1_000 };
+const TIMINGS: ConnectionTimings = { keepaliveMs: 1_000, greetingMs: 1_000 };
 /** Of a frame: a message, and what has come together before it. */
 export const MAX_PAYLOAD_BYTES = 2 * LIMITS.maxRedisRequestBytes;
 
-export interface PeerLinkParts {
+export interface PeerLinkDeps {
   /** Without a cluster: whichever it is. */
-  readonly greeting: Partial<GuestGreeting> & Pick<GuestGreeting, 'clusterId'>;
+  readonly greeting: Partial<ClientHandshake> & Pick<ClientHandshake, 'clusterId'>;
   readonly dialer: Dialer;
   /** What was published for the question of that number. Its bytes may be used again afterwards. */
   readonly onMessage?: (number: number, message: Message) => void;
@@ -29,8 +29,8 @@ export interface PeerLinkParts {
   readonly onOver: () => void;
 }
 
-export class PeerLink implements ConnectionListener, LineKeeper {
-  private readonly parts: PeerLinkParts;
+export class PeerLink implements ConnectionListener, WaitQueueOwner {
+  private readonly deps: PeerLinkDeps;
   private readonly connection: Connection;
   private readonly waiting = new Map<number, (answer: Answer | undefined) => void>();
   private readonly batch = new Batch();
@@ -39,9 +39,9 @@ export class PeerLink implements ConnectionListener, LineKeeper {
   private hasGreeted = false;
   private refusalText = '';
 
-  constructor(address: string, parts: PeerLinkParts) {
-    const { greeting, dialer } = parts;
-    this.parts = parts;
+  constructor(address: string, deps: PeerLinkDeps) {
+    const { greeting, dialer } = deps;
+    this.deps = deps;
     const target = parseAddress(address) ?? { host: '', port: 0 };
     this.connection = new Connection(
       (onread) => dialer.connect({ ...target, onread, lookup: lookupHost }),
@@ -49,7 +49,7 @@ export class PeerLink implements ConnectionListener, LineKeeper {
       realScheduler,
       this,
     );
-    this.connection.send(guestGreetingFrame('pubsub', greeting));
+    this.connection.send(clientHandshakeFrame('pubsub', greeting));
   }
 
   /** The two ends have known each other. */
@@ -98,7 +98,7 @@ export class PeerLink implements ConnectionListener, LineKeeper {
       if (
         type === 'pubsub' &&
         !this.hasGreeted &&
-        readGuestGreeting(payload).clusterId === this.parts.greeting.clusterId
+        readClientHandshake(payload).clusterId === this.deps.greeting.clusterId
       ) {
         this.hasGreeted = true;
         this.connection.maxPayloadBytes = MAX_PAYLOAD_BYTES;
@@ -111,7 +111,7 @@ export class PeerLink implements ConnectionListener, LineKeeper {
           this.waiting.delete(number);
         }
       } else if (type === 'messages' && this.hasGreeted) {
-        for (const [number, message] of messagesIn(payload)) this.parts.onMessage?.(number, message);
+        for (const [number, message] of messagesIn(payload)) this.deps.onMessage?.(number, message);
       } else if (type === 'refusal') {
         this.refusalText = readRefusal(payload).message;
         this.connection.close();
@@ -124,7 +124,7 @@ export class PeerLink implements ConnectionListener, LineKeeper {
   onClosed(): void {
     for (const resolve of this.waiting.values()) resolve(undefined);
     this.waiting.clear();
-    this.parts.onOver();
+    this.deps.onOver();
   }
 
   private flushLater(): void {

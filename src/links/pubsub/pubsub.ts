@@ -12,15 +12,15 @@ import { eventLoopScheduler } from '../../actors/runtime/scheduler.js';
 import { DcacheError } from '../../base/errors.js';
 import type { Logger } from '../../base/log.js';
 import type { Connected } from '../../reports/activity/connected-clients.js';
-import type { TopologyNews } from '../../service/topology.js';
+import type { TopologyUpdates } from '../../service/topology.js';
 import { Interest, type InterestChange } from '../../service/tracking/interest.js';
 import { TrackedKeys } from '../../service/tracking/tracked-keys.js';
-import { type LineKeeper, Lines } from '../../service/waiting/lines.js';
+import { type WaitQueueOwner, WaitQueues } from '../../service/waiting/lines.js';
 import { Waits } from '../../service/waiting/waits.js';
 import type { KeyWatch } from '../../store/watch/key-watch.js';
 import type { Connection, ConnectionListener } from '../data/connection.js';
 import type { Dialer } from '../../security/dialer.js';
-import { AnsweringEnd } from './answering-end.js';
+import { PubSubResponder } from './answering-end.js';
 import { Channels, Message, type Subject, type Subscriber } from './channels.js';
 import { Notifications } from './notifications.js';
 import { MAX_PAYLOAD_BYTES, PeerLink } from './peer-link.js';
@@ -34,8 +34,8 @@ const HEARD_CHECK_MS = 1_000;
 
 const NOTHING: Answer = { numbers: [], names: [] };
 
-export interface PubSubParts {
-  readonly topology: Pick<TopologyNews, 'current' | 'listen'>;
+export interface PubSubDeps {
+  readonly topology: Pick<TopologyUpdates, 'current' | 'listen'>;
   /** Of the client port, as the others know it. */
   readonly ownAddress: string;
   readonly dialer: Dialer;
@@ -46,7 +46,7 @@ export interface PubSubParts {
 }
 
 export class PubSub {
-  private readonly parts: PubSubParts;
+  private readonly deps: PubSubDeps;
   private readonly here = new Channels();
   /** To other nodes, by client address. */
   private readonly links = new Map<string, PeerLink>();
@@ -61,19 +61,19 @@ export class PubSub {
   /** Clients of this node that wait for what a key will have. */
   readonly waits: Waits;
   /** Those of all nodes that wait for keys which are led here. */
-  private readonly lines: Lines;
+  private readonly lines: WaitQueues;
   readonly tracked: TrackedKeys;
   readonly notifications: Notifications;
   /** The other nodes; undefined when they may have changed. */
   private addresses: readonly string[] | undefined;
   private closed = false;
 
-  constructor(parts: PubSubParts) {
-    const { topology, ownAddress, watch } = parts;
-    this.parts = parts;
+  constructor(deps: PubSubDeps) {
+    const { topology, ownAddress, watch } = deps;
+    this.deps = deps;
     topology.listen(() => (this.addresses = undefined));
     this.notifications = new Notifications(watch, (channel, data) => void this.publish(false, channel, data));
-    this.lines = new Lines(watch, eventLoopScheduler);
+    this.lines = new WaitQueues(watch, eventLoopScheduler);
     const interest = new Interest(watch, eventLoopScheduler, (keys) => Promise.resolve(this.tracked.onChanged(keys)));
     const tell = async (address: string, change: InterestChange): Promise<boolean> => {
       if (address !== ownAddress) return address !== '' && (await this.linkTo(address)?.ask(change)) !== undefined;
@@ -117,7 +117,7 @@ export class PubSub {
   }
 
   private proposeSetting(letters: string): Promise<void> {
-    return this.parts.setKeyEvents(letters, async (leader) => {
+    return this.deps.setKeyEvents(letters, async (leader) => {
       const answer = await this.linkTo(leader)?.ask({ type: 'notify', letters });
       // To set it twice does no harm.
       if (answer === undefined)
@@ -149,18 +149,18 @@ export class PubSub {
     // It is up: whatever was thought of it.
     this.lost.delete(from);
     const keeper = this.lines.open();
-    const interest = new Interest(this.parts.watch, eventLoopScheduler, async (names) => {
+    const interest = new Interest(this.deps.watch, eventLoopScheduler, async (names) => {
       // By the end of its own link that node knows that it has missed something.
       if ((await this.linkTo(from)?.ask({ type: 'changed', names })) === undefined) connection.close();
     });
-    return new AnsweringEnd({
+    return new PubSubResponder({
       connection,
       answer: (question) => this.answer(question, keeper, interest),
       onClosed: (fault) => {
         keeper.close();
         interest.close();
         if (this.heardBy.get(from) === connection) this.heardBy.delete(from);
-        if (fault !== undefined) this.parts.logger.warn({ peer: from, cause: fault.message }, 'a link was given up');
+        if (fault !== undefined) this.deps.logger.warn({ peer: from, cause: fault.message }, 'a link was given up');
         if (!this.here.isEmpty) this.checkLater();
       },
     });
@@ -179,7 +179,7 @@ export class PubSub {
     for (const link of [...this.links.values(), ...this.heardBy.values()]) link.close();
   }
 
-  private answer(question: Question, keeper: LineKeeper, interest: Interest): Answer | Promise<Answer> {
+  private answer(question: Question, keeper: WaitQueueOwner, interest: Interest): Answer | Promise<Answer> {
     switch (question.type) {
       case 'publish': {
         const { isSharded, channel, data } = question;
@@ -222,7 +222,7 @@ export class PubSub {
   }
 
   private get others(): readonly string[] {
-    const { topology, ownAddress } = this.parts;
+    const { topology, ownAddress } = this.deps;
     this.addresses ??= topology.current.nodes.filter((address) => address !== ownAddress);
     return this.addresses;
   }
@@ -244,8 +244,8 @@ export class PubSub {
     const known = this.links.get(address);
     if (known !== undefined || this.closed) return known;
     if ((this.lost.get(address) ?? -Infinity) > performance.now()) return undefined;
-    const { clusterId } = this.parts.topology.current;
-    const { ownAddress, dialer } = this.parts;
+    const { clusterId } = this.deps.topology.current;
+    const { ownAddress, dialer } = this.deps;
     const link = new PeerLink(address, {
       greeting: { clusterId, address: ownAddress },
       dialer,
@@ -265,7 +265,7 @@ export class PubSub {
     const deaf = this.others.filter((address) => !this.heardBy.has(address));
     if (deaf.length === 0) return undefined;
     this.checkLater();
-    const question: Question = { type: 'hear', address: this.parts.ownAddress };
+    const question: Question = { type: 'hear', address: this.deps.ownAddress };
     return Promise.all(deaf.filter(isMeant).flatMap((address) => this.linkTo(address)?.ask(question) ?? []));
   }
 

@@ -21,7 +21,7 @@ export type Question =
   | { readonly type: 'names'; readonly subject: Subject }
   /** Answered when that node, which has listeners, hears what is published there. */
   | { readonly type: 'hear'; readonly address: string }
-  /** As a LineKeeper is asked: answered with 1 when it is that client's turn, with 0 when he has left. */
+  /** As a WaitQueueOwner is asked: answered with 1 when it is that client's turn, with 0 when he has left. */
   | { readonly type: 'turn'; readonly ticket: Ticket }
   /** The number of a ticket. */
   | { readonly type: 'leave'; readonly number: number }

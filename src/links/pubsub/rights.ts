@@ -1,14 +1,14 @@
 /** Which channels somebody may listen to and publish on. */
 import { mayUseKey, type User } from '../../cluster/users.js';
-import type { Visitor } from '../../service/access.js';
+import type { AuthContext } from '../../service/access.js';
 import { literalPrefix, matchesGlob } from '../../redis/glob.js';
 import type { Subject } from './channels.js';
 
 const STAR = 0x2a;
 
-export function mayUseChannel(visitor: Visitor, name: Uint8Array, subject: Subject = 'channel'): boolean {
-  if (visitor.isFree()) return true;
-  const { user } = visitor;
+export function mayUseChannel(authContext: AuthContext, name: Uint8Array, subject: Subject = 'channel'): boolean {
+  if (authContext.isFree()) return true;
+  const { user } = authContext;
   return user !== undefined && hasChannel(user, name, subject === 'pattern');
 }
 

@@ -7,9 +7,9 @@ import { keysAmong } from '../keys-among.js';
 import { failureReply } from '../outcomes.js';
 import { HUNG_UP, type RedisClient } from '../redis-client.js';
 import type { Reply } from '../replies.js';
-import { type CourseRow, courseCommand, runCourse, YIELDED } from './collection-command.js';
+import { type HandlerRow, handlerCommand, runHandler, YIELDED } from './collection-command.js';
 
-export interface BlockingRow extends CourseRow {
+export interface BlockingRow extends HandlerRow {
   /** Which of its keys may bring something. */
   readonly waitsFor?: (args: readonly Buffer[]) => readonly Buffer[];
   /** The words of a request that is about one of them alone. */
@@ -24,23 +24,23 @@ const NO_ARRAY: Reply = { type: 'no-array' };
 const TIME_IS_OVER: Reply = { type: 'no-array' };
 
 export function blockingCommand(group: CommandGroup, row: BlockingRow): Command {
-  const { waitsFor, withOne, timeout, course, ...rest } = row;
-  const command = courseCommand(group, {
+  const { waitsFor, withOne, timeout, handler, ...rest } = row;
+  const command = handlerCommand(group, {
     ...rest,
     flags: [...row.flags, 'blocking'],
-    goesAlone: true,
-    course: (args, context) => {
+    isBarrier: true,
+    handler: (args, context) => {
       timeoutIn(timeout(args));
-      return course(args, context);
+      return handler(args, context);
     },
     run: async (client, args) => {
       const waitMs = timeoutIn(timeout(args));
       const keys = (waitsFor?.(args) ?? keysAmong(command, args)).filter(isStorableKey);
       const areTogether = keys.length <= 1 || client.node.service.areTogether(keys);
       const attempt = async (yields: boolean): Promise<Reply> => {
-        if (areTogether) return runCourse(client, command, args, yields ? keys : undefined);
+        if (areTogether) return runHandler(client, command, args, yields ? keys : undefined);
         for (const key of keys) {
-          const reply = await runCourse(client, command, withOne(args, key), yields ? [key] : undefined);
+          const reply = await runHandler(client, command, withOne(args, key), yields ? [key] : undefined);
           if (reply === YIELDED || !isNothing(reply)) return reply;
         }
         return NO_ARRAY;
@@ -48,8 +48,8 @@ export function blockingCommand(group: CommandGroup, row: BlockingRow): Command 
       if (client.isExecuting) return attempt(false);
       // Of those that are together the first that has something, whichever has woken it; unless one of the others is of another type by now.
       const take = async (key: Buffer): Promise<Reply> => {
-        const reply = areTogether ? await runCourse(client, command, args) : undefined;
-        return reply === undefined || isWrongType(reply) ? runCourse(client, command, withOne(args, key)) : reply;
+        const reply = areTogether ? await runHandler(client, command, args) : undefined;
+        return reply === undefined || isWrongType(reply) ? runHandler(client, command, withOne(args, key)) : reply;
       };
       return takeOrWait(client, keys, { waitMs, group, kind: group, attempt, take });
     },
@@ -98,7 +98,7 @@ async function waitInLine(
   const timer = waitMs > MOST_MS ? undefined : setTimeout(() => wait.stop(TIME_IS_OVER), waitMs);
   const forgetUsers = service.access.listen(() => {
     try {
-      for (const key of keys) client.visitor.check({ type: 'inspect', key });
+      for (const key of keys) client.authContext.check({ type: 'inspect', key });
     } catch (error) {
       wait.stop(failureReply(error, false));
     }

@@ -1,7 +1,7 @@
 /** The commands that wait for elements of lists and for members of sorted sets. */
 import { arg, type Command, keysBehind, NO_KEYS } from '../command.js';
 import { type BlockingRow, blockingCommand } from './blocking-command.js';
-import type { Course, CourseContext } from '../plan.js';
+import type { CommandHandler, HandlerContext } from '../plan.js';
 import { popFirstScored, popFromAnySortedSet, type ScoreEnd, scoreReply } from './sorted-set-commands.js';
 import { type End, endAmong, moveElement, popFirst, popFromAny } from './list-commands.js';
 
@@ -9,7 +9,7 @@ const last = (args: readonly Buffer[]): Buffer | undefined => args.at(-1);
 const lists = { keys: [1, -2, 1], since: '2.0.0', usage: 'key [key ...] timeout' } as const;
 
 const popping = (end: End) =>
-  function* (args: readonly Buffer[], context: CourseContext): Course {
+  function* (args: readonly Buffer[], context: HandlerContext): CommandHandler {
     const popped = yield* popFirst(args.slice(0, -1), end, 1, context);
     return popped === undefined ? { type: 'no-array' } : [popped.name, popped.elements[0] ?? null];
   };
@@ -20,26 +20,26 @@ const LISTS: readonly BlockingRow[] = [
   {
     ...{ name: 'blpop', arity: -3, flags: ['write'], ...lists },
     summary: 'Takes the first element of the first list that has any, and waits so many seconds for one; 0: for ever',
-    ...{ timeout: last, withOne: withTimeout, course: popping('left') },
+    ...{ timeout: last, withOne: withTimeout, handler: popping('left') },
   },
   {
     ...{ name: 'brpop', arity: -3, flags: ['write'], ...lists },
     summary: 'Takes the last one',
-    ...{ timeout: last, withOne: withTimeout, course: popping('right') },
+    ...{ timeout: last, withOne: withTimeout, handler: popping('right') },
   },
   {
     ...{ name: 'blmove', arity: 6, flags: ['write', 'denyoom'], keys: [1, 2, 1], since: '6.2.0' },
     usage: 'source destination <LEFT | RIGHT> <LEFT | RIGHT> timeout',
     summary: 'LMOVE that waits',
     ...{ timeout: last, withOne: (args) => args, waitsFor: (args) => args.slice(0, 1) },
-    course: (args) => moveElement(arg(args, 0), arg(args, 1), [endAmong(args, 2), endAmong(args, 3)]),
+    handler: (args) => moveElement(arg(args, 0), arg(args, 1), [endAmong(args, 2), endAmong(args, 3)]),
   },
   {
     ...{ name: 'brpoplpush', arity: 4, flags: ['write', 'denyoom'], keys: [1, 2, 1], since: '2.2.0' },
     usage: 'source destination timeout',
     summary: 'RPOPLPUSH that waits',
     ...{ timeout: last, withOne: (args) => args, waitsFor: (args) => args.slice(0, 1) },
-    course: (args) => moveElement(arg(args, 0), arg(args, 1), ['right', 'left']),
+    handler: (args) => moveElement(arg(args, 0), arg(args, 1), ['right', 'left']),
   },
   {
     ...{ name: 'blmpop', arity: -5, flags: ['write', 'movablekeys'], keys: NO_KEYS, since: '7.0.0' },
@@ -47,7 +47,7 @@ const LISTS: readonly BlockingRow[] = [
     summary: 'LMPOP that waits',
     ...{ timeout: ([first]) => first, withOne: withCounted, findKeys: keysBehind(1) },
     delivers: 'wholeCount',
-    course: (args, context) => popFromAny(args.slice(1), context),
+    handler: (args, context) => popFromAny(args.slice(1), context),
   },
 ];
 
@@ -57,7 +57,7 @@ function withCounted(args: readonly Buffer[], key: Buffer): readonly Buffer[] {
 }
 
 const poppingMember = (end: ScoreEnd) =>
-  function* (args: readonly Buffer[], context: CourseContext): Course {
+  function* (args: readonly Buffer[], context: HandlerContext): CommandHandler {
     const popped = yield* popFirstScored(args.slice(0, -1), end, 1, context);
     const [first] = popped?.taken ?? [];
     return popped && first ? [popped.name, first.member, scoreReply(first.score)] : { type: 'no-array' };
@@ -67,12 +67,12 @@ const SORTED_SETS: readonly BlockingRow[] = [
   {
     ...{ name: 'bzpopmin', arity: -3, flags: ['write', 'fast'], ...lists, since: '5.0.0' },
     summary: 'Takes the member with the lowest score of the first sorted set that has any, and waits for one',
-    ...{ timeout: last, withOne: withTimeout, course: poppingMember('min') },
+    ...{ timeout: last, withOne: withTimeout, handler: poppingMember('min') },
   },
   {
     ...{ name: 'bzpopmax', arity: -3, flags: ['write', 'fast'], ...lists, since: '5.0.0' },
     summary: 'Takes the one with the highest score',
-    ...{ timeout: last, withOne: withTimeout, course: poppingMember('max') },
+    ...{ timeout: last, withOne: withTimeout, handler: poppingMember('max') },
   },
   {
     ...{ name: 'bzmpop', arity: -5, flags: ['write', 'movablekeys'], keys: NO_KEYS, since: '7.0.0' },
@@ -80,7 +80,7 @@ const SORTED_SETS: readonly BlockingRow[] = [
     summary: 'ZMPOP that waits',
     ...{ timeout: ([first]) => first, withOne: withCounted, findKeys: keysBehind(1) },
     delivers: 'wholeCount',
-    course: (args, context) => popFromAnySortedSet(args.slice(1), context),
+    handler: (args, context) => popFromAnySortedSet(args.slice(1), context),
   },
 ];
 

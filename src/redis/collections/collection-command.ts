@@ -8,29 +8,29 @@ import {
   CommandError,
   type CommandGroup,
   crossSlot,
-  goesOneByOne,
+  usesScatterGather,
   ONE_KEY,
-  runsInTurns,
+  isTimeSliced,
 } from '../command.js';
 import { askCommands } from '../commands-at-once.js';
 import { keysAmong } from '../keys-among.js';
 import { possibleRetries } from '../program-retries.js';
-import { runInTurn } from '../programs-in-turn.js';
+import { runBatched } from '../programs-in-turn.js';
 import type { RedisClient } from '../redis-client.js';
 import type { Reply } from '../replies.js';
 import { type CommandReplies, decodeReplies, encodeCommands } from '../scripts/program.js';
 import { routingKeys } from '../unstorable-keys.js';
-import { ONE_BY_ONE_CONTEXT, oneByOne } from './one-by-one.js';
+import { SCATTER_GATHER_CONTEXT, scatterGather } from './one-by-one.js';
 import { popInSteps } from './pop-in-steps.js';
 
-export type CourseRow = Omit<Command, 'group' | 'keys' | 'run' | 'plan' | 'course'> &
+export type HandlerRow = Omit<Command, 'group' | 'keys' | 'run' | 'plan' | 'handler'> &
   Partial<Pick<Command, 'keys' | 'run'>> &
-  Required<Pick<Command, 'course'>>;
+  Required<Pick<Command, 'handler'>>;
 
-export function courseCommand(group: CommandGroup, row: CourseRow): Command {
+export function handlerCommand(group: CommandGroup, row: HandlerRow): Command {
   const command: Command = {
     keys: ONE_KEY,
-    run: (client, args) => runCourse(client, command, args),
+    run: (client, args) => runHandler(client, command, args),
     ...row,
     group,
   };
@@ -51,7 +51,7 @@ export const YIELDED: Reply = { type: 'no-array' };
  * In one step. What only reads may be about keys that are apart: then they are read one after the other.
  * @param yields keys from which it takes nothing that others wait for
  */
-export async function runCourse(
+export async function runHandler(
   client: RedisClient,
   command: Command,
   args: readonly Buffer[],
@@ -60,10 +60,10 @@ export async function runCourse(
   const keys = routingKeys(keysAmong(command, args));
   const readsOnly = !command.flags.includes('write');
   const { requests, node, protocol } = client;
-  const { course } = command;
+  const { handler } = command;
   // Without keys it will say what is wrong with its words.
-  if (course !== undefined && (keys.length === 0 || (readsOnly && !node.service.areTogether(keys)))) {
-    return requests.alone((ask) => oneByOne(ask, course(args, ONE_BY_ONE_CONTEXT), protocol));
+  if (handler !== undefined && (keys.length === 0 || (readsOnly && !node.service.areTogether(keys)))) {
+    return requests.alone((ask) => scatterGather(ask, handler(args, SCATTER_GATHER_CONTEXT), protocol));
   }
   if (!node.service.areTogether(keys)) throw crossSlot(node.owners);
   const program = encodeCommands({
@@ -77,7 +77,7 @@ export async function runCourse(
   const script = { program, readsOnly };
   const deliver = async (ask: Ask): Promise<Reply> => {
     const possible = possibleRetries(node.service);
-    const retries = { ...possible, maySlice: possible.maySlice && runsInTurns(command) };
+    const retries = { ...possible, maySlice: possible.maySlice && isTimeSliced(command) };
     const { replies, limit } = await askCommands(ask, keys, script, retries);
     const reply = firstReplyIn(replies);
     if (command.delivers !== 'wholeCount' || limit === Infinity || reply === undefined) return replyOf(replies);
@@ -88,23 +88,23 @@ export async function runCourse(
       return popped && { reply: popped, limit: step.limit };
     });
   };
-  return runInTurn(client, {
+  return runBatched(client, {
     program,
     readsOnly,
     keys,
     words: args.length,
     digest: '',
     usesOneKey: keys.length === 1,
-    resultOf: (told) => replyOf(decodeReplies(told)),
+    resultOf: (encodedReply) => replyOf(decodeReplies(encodedReply)),
     async byItself(ask) {
       if (command.delivers !== undefined && !readsOnly) return deliver(ask);
       const { inSteps } = command;
       const hasSteps = (): boolean => inSteps?.suits(args) === true;
       const asked = askCommands(ask, keys, script).then(({ replies }) => replies);
       const replies = await unlessFull(asked, hasSteps);
-      if (replies !== 'tooLarge' || course === undefined) return replyOf(replies);
-      if (goesOneByOne(command)) {
-        return oneByOne(ask, course(args, ONE_BY_ONE_CONTEXT), protocol).catch((error: unknown) => {
+      if (replies !== 'tooLarge' || handler === undefined) return replyOf(replies);
+      if (usesScatterGather(command)) {
+        return scatterGather(ask, handler(args, SCATTER_GATHER_CONTEXT), protocol).catch((error: unknown) => {
           // A very large stream cannot be read from here while producers add to it.
           const isChanging = error instanceof DcacheError && error.code === 'OVERLOADED';
           if (isChanging && readsOnly && command.group === 'stream') return deliver(ask);
@@ -112,7 +112,7 @@ export async function runCourse(
         });
       }
       if (inSteps !== undefined && hasSteps()) return inSteps.run(client, ask, args);
-      if (!runsInTurns(command) || !node.service.hasDatabases) return replyOf(replies);
+      if (!isTimeSliced(command) || !node.service.hasDatabases) return replyOf(replies);
       return replyOf((await askCommands(ask, keys, { program: asLongProgram(program), readsOnly })).replies);
     },
   });

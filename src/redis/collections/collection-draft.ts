@@ -5,11 +5,11 @@
 import { assert } from '../../base/assert.js';
 import { bytesEqual, fromLatin1 } from '../../base/bytes.js';
 import { LargeMap } from '../../base/large-map.js';
-import type { Ordered } from '../../order/ordered.js';
+import type { CountedBTree } from '../../order/ordered.js';
 import type { Collection } from '../../store/collection.js';
 import type { Field } from '../../store/hashes/fields.js';
 import { valuesIn } from '../../store/hashes/hash-answers.js';
-import type { KeyRequest, Shelf } from '../../store/requests.js';
+import type { KeyRequest, OpenCollectionCache } from '../../store/requests.js';
 import { forEachPaced, ITEMS_A_PIECE } from '../pacing.js';
 import type { KeyAnswer } from '../plan.js';
 
@@ -17,7 +17,7 @@ import type { KeyAnswer } from '../plan.js';
 export type Steps<Result> = Generator<KeyRequest | undefined, Result, KeyAnswer>;
 
 /** One whose pages are fields. */
-export type Order = Ordered<KeyRequest | undefined, KeyAnswer>;
+export type Order = CountedBTree<KeyRequest | undefined, KeyAnswer>;
 
 /** What an order needs of them. */
 export type Fields = Pick<CollectionDraft, 'get' | 'read' | 'set' | 'delete'>;
@@ -60,12 +60,12 @@ export function* openCollection<Made extends Opened>(
   open: (draft: CollectionDraft) => Steps<Made>,
 ): Steps<Made> {
   const answer = yield { type: 'get', key, hash: { type: 'fields', names: [], of } };
-  const shelf = answer.type === 'get' ? answer.shelf : undefined;
+  const openCollections = answer.type === 'get' ? answer.openCollections : undefined;
   // Only what is opened here is left there, and a collection keeps its kind.
-  const left = shelf?.opened as Made | undefined;
+  const left = openCollections?.opened as Made | undefined;
   if (left?.order.isSaved === true && left.draft.isCurrentFor(key)) return left;
-  const made = yield* open(new CollectionDraft(key, of, shelf));
-  if (shelf !== undefined) shelf.opened = made;
+  const made = yield* open(new CollectionDraft(key, of, openCollections));
+  if (openCollections !== undefined) openCollections.opened = made;
   return made;
 }
 
@@ -75,20 +75,20 @@ export class CollectionDraft {
   /** By name, in Latin-1; undefined: there is no such field. */
   private readonly fields = new LargeMap<Uint8Array | undefined>();
   private readonly changed = new LargeMap<true>();
-  private readonly shelf: Shelf | undefined;
+  private readonly openCollections: OpenCollectionCache | undefined;
   /** The shelf's count when this had all of its changes, and no others. */
   private knownCount: number | undefined;
 
-  constructor(key: Uint8Array, of: Collection, shelf?: Shelf) {
+  constructor(key: Uint8Array, of: Collection, openCollections?: OpenCollectionCache) {
     this.key = key;
     this.of = of;
-    this.shelf = shelf;
-    this.knownCount = shelf?.changeCount;
+    this.openCollections = openCollections;
+    this.knownCount = openCollections?.changeCount;
   }
 
   /** Whether another command may go on with it. A collection takes its shelf along when it is renamed. */
   isCurrentFor(key: Uint8Array): boolean {
-    const isSame = this.knownCount === this.shelf?.changeCount && bytesEqual(this.key, key);
+    const isSame = this.knownCount === this.openCollections?.changeCount && bytesEqual(this.key, key);
     return isSame && this.changed.size === 0 && this.fields.size <= MOST_SHELVED_FIELDS;
   }
 
@@ -121,11 +121,11 @@ export class CollectionDraft {
     if (changed.size > ITEMS_A_PIECE) yield* forEachPaced(changed.keys(), (name) => this.addTo(changes, name));
     else for (const name of changed.keys()) this.addTo(changes, name);
     changed.clear();
-    const wasCurrent = this.knownCount === this.shelf?.changeCount;
+    const wasCurrent = this.knownCount === this.openCollections?.changeCount;
     // A request may be refused.
     this.knownCount = undefined;
     for (const request of this.requestsFor(changes)) yield request;
-    if (wasCurrent) this.knownCount = this.shelf?.changeCount;
+    if (wasCurrent) this.knownCount = this.openCollections?.changeCount;
   }
 
   // Generators take memory for all that they may need, at each call: so the work is done beside them.

@@ -18,12 +18,12 @@ import {
   word,
 } from '../command.js';
 import { announce, ITEMS_A_PIECE } from '../pacing.js';
-import { ask, type Course, type CourseContext, type Plan } from '../plan.js';
+import { ask, type CommandHandler, type HandlerContext, type Plan } from '../plan.js';
 import { type CommandRow, toCommand } from '../planned-command.js';
 import { OK, type Reply } from '../replies.js';
-import { type CourseRow, courseCommand } from './collection-command.js';
+import { type HandlerRow, handlerCommand } from './collection-command.js';
 import { type CollectionDraft, openCollection, type Order, type Steps } from './collection-draft.js';
-import { countIn, Ordered, ROOT_NAME } from '../../order/ordered.js';
+import { countIn, CountedBTree, ROOT_NAME } from '../../order/ordered.js';
 import { A_STEP, type Removal, removingCommand } from './removal-in-steps.js';
 
 const READ: readonly CommandFlag[] = ['readonly'];
@@ -47,7 +47,7 @@ export class List {
   }
 
   private static *read(this: void, draft: CollectionDraft): Steps<List> {
-    return new List(draft, yield* Ordered.open(draft, { isSorted: false }));
+    return new List(draft, yield* CountedBTree.open(draft, { isSorted: false }));
   }
 
   get length(): number {
@@ -128,7 +128,7 @@ export function endAmong(args: readonly Buffer[], index: number): End {
 const placeIn = (length: number, index: number): number => (index < 0 ? length + index : index);
 
 const pushing = (end: End, onlyIfThere = false) =>
-  function* ([key = EMPTY_BYTES, ...elements]: readonly Uint8Array[]): Course {
+  function* ([key = EMPTY_BYTES, ...elements]: readonly Uint8Array[]): CommandHandler {
     const list = yield* List.open(key);
     if (onlyIfThere && list.length === 0) return 0;
     yield* list.push(end, elements);
@@ -137,7 +137,7 @@ const pushing = (end: End, onlyIfThere = false) =>
   };
 
 const popping = (end: End) =>
-  function* (args: readonly Buffer[], { quota }: CourseContext): Course {
+  function* (args: readonly Buffer[], { quota }: HandlerContext): CommandHandler {
     if (args.length > 2) throw new CommandError(`ERR wrong number of arguments for '${end[0]}pop' command`);
     const count = args.length < 2 ? undefined : positive(arg(args, 1));
     const list = yield* List.open(arg(args, 0));
@@ -147,7 +147,7 @@ const popping = (end: End) =>
     return count === undefined ? (gone[0] ?? null) : gone;
   };
 
-function* at(args: readonly Buffer[]): Course {
+function* at(args: readonly Buffer[]): CommandHandler {
   const index = integer(arg(args, 1));
   const list = yield* List.open(arg(args, 0));
   const place = placeIn(list.length, index);
@@ -161,13 +161,13 @@ function rangeIn(length: number, args: readonly Buffer[]): readonly [from: numbe
   return from < to ? [from, to] : [0, 0];
 }
 
-function* range(args: readonly Buffer[]): Course {
+function* range(args: readonly Buffer[]): CommandHandler {
   rangeIn(0, args);
   const list = yield* List.open(arg(args, 0));
   return yield* list.slice(...rangeIn(list.length, args));
 }
 
-function* trim(args: readonly Buffer[]): Course {
+function* trim(args: readonly Buffer[]): CommandHandler {
   rangeIn(0, args);
   const list = yield* List.open(arg(args, 0));
   const [from, to] = rangeIn(list.length, args);
@@ -196,7 +196,7 @@ const TRIM_IN_STEPS: Removal = {
   reply: () => OK,
 };
 
-function* setAt(args: readonly Buffer[]): Course {
+function* setAt(args: readonly Buffer[]): CommandHandler {
   const list = yield* List.open(arg(args, 0));
   if (list.length === 0) throw new CommandError('ERR no such key');
   const place = placeIn(list.length, integer(arg(args, 1)));
@@ -207,7 +207,7 @@ function* setAt(args: readonly Buffer[]): Course {
   return OK;
 }
 
-function* insertBeside(args: readonly Buffer[]): Course {
+function* insertBeside(args: readonly Buffer[]): CommandHandler {
   const where = word(args, 1);
   if (where !== 'before' && where !== 'after') throw syntaxError();
   const list = yield* List.open(arg(args, 0));
@@ -219,7 +219,7 @@ function* insertBeside(args: readonly Buffer[]): Course {
   return list.length;
 }
 
-function* removeEqual(args: readonly Buffer[]): Course {
+function* removeEqual(args: readonly Buffer[]): CommandHandler {
   const count = integer(arg(args, 1));
   const list = yield* List.open(arg(args, 0));
   const from = count < 0 ? 'right' : 'left';
@@ -234,7 +234,7 @@ function* removeEqual(args: readonly Buffer[]): Course {
   return places.length;
 }
 
-function* position(args: readonly Buffer[]): Course {
+function* position(args: readonly Buffer[]): CommandHandler {
   let rank = 1;
   let count: number | undefined;
   let mostRead = 0;
@@ -262,7 +262,7 @@ function* position(args: readonly Buffer[]): Course {
 const NO_RANK =
   "ERR RANK can't be zero: use 1 to start from the first match, 2 from the second ... or use negative to start from the end of the list";
 
-export function* moveElement(from: Uint8Array, to: Uint8Array, ends: readonly [End, End]): Course {
+export function* moveElement(from: Uint8Array, to: Uint8Array, ends: readonly [End, End]): CommandHandler {
   const source = yield* List.open(from);
   if (source.length === 0) return null;
   const isSame = Buffer.compare(from, to) === 0;
@@ -280,7 +280,7 @@ export function* popFirst(
   keys: readonly Uint8Array[],
   end: End,
   count: number,
-  { quota }: CourseContext,
+  { quota }: HandlerContext,
 ): Steps<Popped | undefined> {
   for (const key of keys) {
     const list = yield* List.open(key);
@@ -298,7 +298,7 @@ interface Popped {
 }
 
 /** `numkeys key [key ...] LEFT|RIGHT [COUNT count]` */
-export function* popFromAny(args: readonly Buffer[], context: CourseContext): Course {
+export function* popFromAny(args: readonly Buffer[], context: HandlerContext): CommandHandler {
   const numbered = integerFrom(1, arg(args, 0), 'numkeys should be greater than 0');
   const [direction, ...options] = args.slice(1 + numbered);
   const end = endAmong([direction ?? Buffer.alloc(0)], 0);
@@ -324,80 +324,80 @@ const ROWS: readonly CommandRow[] = [
   },
 ];
 
-const COURSES: readonly CourseRow[] = [
+const COURSES: readonly HandlerRow[] = [
   {
     ...{ name: 'lpush', arity: -3, flags: [...WRITE, 'fast'], since: '1.0.0', usage: 'key element [element ...]' },
     summary: 'Adds elements in front, one after the other, and tells how many there are then',
-    course: pushing('left'),
+    handler: pushing('left'),
   },
   {
     ...{ name: 'rpush', arity: -3, flags: [...WRITE, 'fast'], since: '1.0.0', usage: 'key element [element ...]' },
     summary: 'Adds elements at the end',
-    course: pushing('right'),
+    handler: pushing('right'),
   },
   {
     ...{ name: 'lpushx', arity: -3, flags: [...WRITE, 'fast'], since: '2.2.0', usage: 'key element [element ...]' },
     summary: 'As LPUSH, where there is a list already',
-    course: pushing('left', true),
+    handler: pushing('left', true),
   },
   {
     ...{ name: 'rpushx', arity: -3, flags: [...WRITE, 'fast'], since: '2.2.0', usage: 'key element [element ...]' },
     summary: 'As RPUSH, where there is a list already',
-    course: pushing('right', true),
+    handler: pushing('right', true),
   },
   {
     ...{ name: 'lpop', arity: -2, flags: ['write', 'fast'], since: '1.0.0', usage: 'key [count]' },
     summary: 'Takes elements from the front',
     delivers: 'wholeCount',
-    course: popping('left'),
+    handler: popping('left'),
   },
   {
     ...{ name: 'rpop', arity: -2, flags: ['write', 'fast'], since: '1.0.0', usage: 'key [count]' },
     summary: 'Takes elements from the end, the last one first',
     delivers: 'wholeCount',
-    course: popping('right'),
+    handler: popping('right'),
   },
   {
     ...{ name: 'lindex', arity: 3, flags: READ, since: '1.0.0', usage: 'key index' },
     summary: 'The element at a place; -1 is the last one',
-    course: at,
+    handler: at,
   },
   {
     ...{ name: 'lrange', arity: 4, flags: READ, since: '1.0.0', usage: 'key start stop' },
     summary: 'The elements from one place to another, both included',
-    course: range,
+    handler: range,
   },
   {
     ...{ name: 'lset', arity: 4, flags: WRITE, since: '1.0.0', usage: 'key index element' },
     summary: 'Replaces the element at a place',
-    course: setAt,
+    handler: setAt,
   },
   {
     ...{ name: 'linsert', arity: 5, flags: WRITE, since: '2.2.0', usage: 'key <BEFORE | AFTER> pivot element' },
     summary: 'Adds an element beside the first that is like `pivot`',
-    course: insertBeside,
+    handler: insertBeside,
   },
   {
     ...{ name: 'lrem', arity: 4, flags: ['write'], since: '1.0.0', usage: 'key count element' },
     summary: 'Removes so many elements like that one; a negative count: from the end; 0: all',
-    course: removeEqual,
+    handler: removeEqual,
   },
   {
     ...{ name: 'lpos', arity: -3, flags: READ, since: '6.0.6' },
     usage: 'key element [RANK rank] [COUNT num-matches] [MAXLEN len]',
     summary: 'At which places an element is',
-    course: position,
+    handler: position,
   },
   {
     ...{ name: 'lmove', arity: 5, flags: WRITE, keys: [1, 2, 1], since: '6.2.0' },
     usage: 'source destination <LEFT | RIGHT> <LEFT | RIGHT>',
     summary: 'Moves an element from an end of a list to one of another list, or of the same',
-    course: (args) => moveElement(arg(args, 0), arg(args, 1), [endAmong(args, 2), endAmong(args, 3)]),
+    handler: (args) => moveElement(arg(args, 0), arg(args, 1), [endAmong(args, 2), endAmong(args, 3)]),
   },
   {
     ...{ name: 'rpoplpush', arity: 3, flags: WRITE, keys: [1, 2, 1], since: '1.2.0', usage: 'source destination' },
     summary: 'LMOVE from RIGHT to LEFT',
-    course: (args) => moveElement(arg(args, 0), arg(args, 1), ['right', 'left']),
+    handler: (args) => moveElement(arg(args, 0), arg(args, 1), ['right', 'left']),
   },
   {
     ...{ name: 'lmpop', arity: -4, flags: ['write', 'movablekeys'], keys: NO_KEYS, since: '7.0.0' },
@@ -405,19 +405,19 @@ const COURSES: readonly CourseRow[] = [
     summary: 'Takes elements from the first of several lists that has any',
     findKeys: keysBehind(0),
     delivers: 'wholeCount',
-    course: popFromAny,
+    handler: popFromAny,
   },
 ];
 
 export const LIST_COMMANDS: readonly Command[] = [
   ...ROWS.map((row) => toCommand('list', row)),
-  ...COURSES.map((row) => courseCommand('list', row)),
+  ...COURSES.map((row) => handlerCommand('list', row)),
   removingCommand(
     'list',
     {
       ...{ name: 'ltrim', arity: 4, flags: ['write'], since: '1.0.0', usage: 'key start stop' },
       summary: 'Keeps the elements from one place to another, and removes all others',
-      course: trim,
+      handler: trim,
     },
     TRIM_IN_STEPS,
   ),

@@ -14,7 +14,7 @@ import { encodeValues } from '../../store/hashes/hash-answers.js';
 import { FOREVER, type KeyRequest } from '../../store/requests.js';
 import { joined, writtenInPieces } from '../large-replies.js';
 import { forEachPaced, Pace } from '../pacing.js';
-import { type Course, type CourseContext, type KeyAnswer, NOTHING } from '../plan.js';
+import { type CommandHandler, type HandlerContext, type KeyAnswer, NOTHING } from '../plan.js';
 import type { Protocol, Reply } from '../replies.js';
 import { putCollection } from './put-collection.js';
 
@@ -22,10 +22,10 @@ import { putCollection } from './put-collection.js';
 type FieldSource = (names: readonly Uint8Array[]) => Promise<Uint8Array | null> | Uint8Array;
 
 /** The context of a course that runs here, which is not atomic, needs no delivery limit and changes no stream. */
-export const ONE_BY_ONE_CONTEXT: CourseContext = { quota: { grant: (wanted) => wanted }, indexesGroups: false };
+export const SCATTER_GATHER_CONTEXT: HandlerContext = { quota: { grant: (wanted) => wanted }, indexesGroups: false };
 
-/** @param ask when its turn has come. @param course writes nothing, or deletes a key and then gives it all of its fields at once */
-export async function oneByOne(ask: Ask, course: Course, protocol: Protocol): Promise<Reply> {
+/** @param ask when its turn has come. @param handler writes nothing, or deletes a key and then gives it all of its fields at once */
+export async function scatterGather(ask: Ask, handler: CommandHandler, protocol: Protocol): Promise<Reply> {
   const sources = new Map<string, FieldSource>();
   let deletion: KeyRequest | undefined;
   const pace = new Pace();
@@ -56,11 +56,11 @@ export async function oneByOne(ask: Ask, course: Course, protocol: Protocol): Pr
     sources.set(toLatin1(key), source);
     return { type: 'get', value: await source(question.names), version: 0 };
   };
-  let next = course.next();
+  let next = handler.next();
   while (next.done !== true) {
     const answer = next.value === undefined ? NOTHING : await answerTo(next.value);
     await pace.pause();
-    next = course.next(answer);
+    next = handler.next(answer);
   }
   if (deletion !== undefined) await ask(deletion);
   return pace.through(writtenInPieces(next.value, protocol));

@@ -10,7 +10,7 @@ import { chunksOf } from '../../service/whole-collections.js';
 import type { Collection } from '../../store/collection.js';
 import type { Field } from '../../store/hashes/fields.js';
 import { ALWAYS, type KeyRequest, type Lifetime, type SeenKey } from '../../store/requests.js';
-import { carryOutAtOnce } from '../commands-at-once.js';
+import { executeAtomically } from '../commands-at-once.js';
 
 export interface WholeCollection {
   readonly of: Collection;
@@ -49,7 +49,7 @@ export async function putCollection(
     if (seen?.fieldCount !== count) throw copyEnded();
     const commands = [[Buffer.from('rename'), other, key], commandFor(key, lifetime)];
     const list = { watched: [seen, ...unchanged], commands, readsOnly: false };
-    const answer = await carryOutAtOnce({ protocol: 2 }, ask, [other, key], list);
+    const answer = await executeAtomically({ protocol: 2 }, ask, [other, key], list);
     if (Array.isArray(answer)) return (await transact(ask, key, [], []))?.version;
     if (answer !== 'changed')
       throw new DcacheError(

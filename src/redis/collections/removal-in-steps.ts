@@ -5,7 +5,7 @@ import { DcacheError } from '../../base/errors.js';
 import type { Ask } from '../../service/ask.js';
 import { databaseOf } from '../../store/databases.js';
 import { arg, type Command, type CommandGroup } from '../command.js';
-import { carryOutAtOnce } from '../commands-at-once.js';
+import { executeAtomically } from '../commands-at-once.js';
 import { keysAmong } from '../keys-among.js';
 import { Pace } from '../pacing.js';
 import { askWithRetries } from '../program-retries.js';
@@ -13,7 +13,7 @@ import type { RedisClient } from '../redis-client.js';
 import type { Reply } from '../replies.js';
 import { encodeProgram } from '../scripts/program.js';
 import { messagesIn } from '../scripts/published.js';
-import { type CourseRow, courseCommand, replyIn, unlessFull } from './collection-command.js';
+import { type HandlerRow, handlerCommand, replyIn, unlessFull } from './collection-command.js';
 
 /** Elements: each may have a page of its own. */
 export const A_STEP = 250;
@@ -27,9 +27,9 @@ export interface Removal {
   readonly reply?: (args: readonly Buffer[], removed: number) => Reply;
 }
 
-export function removingCommand(group: CommandGroup, row: CourseRow, { step, isRepeatable, reply }: Removal): Command {
+export function removingCommand(group: CommandGroup, row: HandlerRow, { step, isRepeatable, reply }: Removal): Command {
   const text = Buffer.from(step);
-  const command: Command = courseCommand(group, {
+  const command: Command = handlerCommand(group, {
     ...row,
     inSteps: {
       suits: (args) => isRepeatable?.(args) !== false,
@@ -56,8 +56,8 @@ async function removeInSteps(
   for (let removed = 0; ;) {
     // A node that is alone answers without returning to the event loop.
     await pace.pause();
-    const { told } = await askWithRetries(ask, [key], script, { maySlice: true, mayLimit: false });
-    const bytes = messagesIn(told).reply;
+    const { encodedReply } = await askWithRetries(ask, [key], script, { maySlice: true, mayLimit: false });
+    const bytes = messagesIn(encodedReply).reply;
     const count = /^:(\d+)\r\n$/.exec(toLatin1(bytes))?.[1];
     // Somebody has put something else there meanwhile.
     if (count === undefined) return { type: 'written', bytes };
@@ -71,7 +71,7 @@ async function removeInSteps(
  * free memory, each half of the elements is removed by itself.
  * @param fixed the number of arguments before the elements, of which the first is the key
  */
-export function removingNamed(group: CommandGroup, row: CourseRow, fixed: number): Command {
+export function removingNamed(group: CommandGroup, row: HandlerRow, fixed: number): Command {
   const inHalves = async (client: RedisClient, ask: Ask, args: readonly Buffer[]): Promise<Reply> => {
     const middle = (fixed + args.length) >> 1;
     const first = await tryRemoval(client, ask, args.slice(0, middle));
@@ -85,10 +85,10 @@ export function removingNamed(group: CommandGroup, row: CourseRow, fixed: number
   const tryRemoval = async (client: RedisClient, ask: Ask, args: readonly Buffer[]): Promise<Reply> => {
     await nextIteration();
     const list = { watched: [], commands: [[Buffer.from(row.name), ...args]], readsOnly: false };
-    const replies = await unlessFull(carryOutAtOnce(client, ask, args.slice(0, 1), list), () => suits(args));
+    const replies = await unlessFull(executeAtomically(client, ask, args.slice(0, 1), list), () => suits(args));
     if (replies === 'tooLarge' && suits(args)) return inHalves(client, ask, args);
     const reply = replyIn(replies);
     return toLatin1(reply.bytes).startsWith(':') ? Number(toLatin1(reply.bytes).slice(1)) : reply;
   };
-  return courseCommand(group, { ...row, inSteps: { suits, run: inHalves } });
+  return handlerCommand(group, { ...row, inSteps: { suits, run: inHalves } });
 }

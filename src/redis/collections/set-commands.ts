@@ -4,7 +4,7 @@ import { LargeMap } from '../../base/large-map.js';
 import type { KvAnswer } from '../../service/ask.js';
 import { FieldCursor } from '../../store/hashes/fields.js';
 import { valuesIn } from '../../store/hashes/hash-answers.js';
-import type { HashChange, HashQuestion } from '../../store/requests.js';
+import type { HashChange, FieldQuery } from '../../store/requests.js';
 import { ALWAYS } from '../../store/requests.js';
 import {
   ALL_KEYS,
@@ -24,10 +24,10 @@ import {
 } from '../command.js';
 import { repliedFields } from '../large-replies.js';
 import { filterPaced, forEachPaced, mapPaced, type Paced } from '../pacing.js';
-import { ask, asked, type Course, type CourseContext, type Plan } from '../plan.js';
+import { ask, asked, type CommandHandler, type HandlerContext, type Plan } from '../plan.js';
 import { type CommandRow, toCommand } from '../planned-command.js';
 import type { Reply } from '../replies.js';
-import { type CourseRow, courseCommand } from './collection-command.js';
+import { type HandlerRow, handlerCommand } from './collection-command.js';
 import type { Steps } from './collection-draft.js';
 import { distinctRandomFields, randomFields } from './random-fields.js';
 import { scanFields } from './scan-fields.js';
@@ -45,11 +45,11 @@ const adding = (members: readonly Uint8Array[]): HashChange => ({
 const change = (args: readonly Buffer[], what: HashChange): Plan =>
   ask({ type: 'change-hash', key: arg(args, 0), change: what }, ({ count }) => count);
 
-function areMembers(args: readonly Buffer[], tell: (found: readonly number[]) => Reply): Plan {
+function areMembers(args: readonly Buffer[], toReply: (found: readonly number[]) => Reply): Plan {
   const names = args.slice(1);
-  const hash: HashQuestion = { type: 'fields', names, ...SET };
+  const hash: FieldQuery = { type: 'fields', names, ...SET };
   return ask({ type: 'get', key: arg(args, 0), hash }, ({ value }) =>
-    tell(valuesIn(value, names.length).map((found) => (found === null ? 0 : 1))),
+    toReply(valuesIn(value, names.length).map((found) => (found === null ? 0 : 1))),
   );
 }
 
@@ -79,7 +79,7 @@ function* sample(key: Uint8Array, count: number): Steps<Uint8Array[]> {
   return (yield* randomFields(key, 'set', count)).map(({ name }) => name);
 }
 
-function* random(args: readonly Buffer[]): Course {
+function* random(args: readonly Buffer[]): CommandHandler {
   if (args.length > 2) throw syntaxError();
   const key = arg(args, 0);
   if (args.length < 2) return (yield* sample(key, 1))[0] ?? null;
@@ -90,7 +90,7 @@ function* random(args: readonly Buffer[]): Course {
   return yield* sample(key, Number(count));
 }
 
-function* pop(args: readonly Buffer[], { quota }: CourseContext): Course {
+function* pop(args: readonly Buffer[], { quota }: HandlerContext): CommandHandler {
   if (args.length > 2) throw syntaxError();
   const key = arg(args, 0);
   const count = args.length < 2 ? undefined : positive(arg(args, 1));
@@ -101,10 +101,10 @@ function* pop(args: readonly Buffer[], { quota }: CourseContext): Course {
   return count === undefined ? (gone[0] ?? null) : setOf(gone);
 }
 
-function* move(args: readonly Buffer[]): Course {
+function* move(args: readonly Buffer[]): CommandHandler {
   const [from, to, member] = [arg(args, 0), arg(args, 1), arg(args, 2)];
   if (!(yield* asked({ type: 'inspect', key: from })).found) return 0;
-  const hash: HashQuestion = { type: 'fields', names: [member], ...SET };
+  const hash: FieldQuery = { type: 'fields', names: [member], ...SET };
   const { value } = yield* asked({ type: 'get', key: from, hash });
   // Also that the other one is a set.
   yield* asked({ type: 'get', key: to, hash });
@@ -139,12 +139,12 @@ function* combined(keys: readonly Buffer[], combine: Combine): Steps<Uint8Array[
 }
 
 const combining = (combine: Combine) =>
-  function* (keys: readonly Buffer[]): Course {
+  function* (keys: readonly Buffer[]): CommandHandler {
     return setOf(yield* combined(keys, combine));
   };
 
 const storing = (combine: Combine) =>
-  function* ([target, ...keys]: readonly Buffer[]): Course {
+  function* ([target, ...keys]: readonly Buffer[]): CommandHandler {
     const key = arg([target ?? Buffer.alloc(0)], 0);
     const members = yield* combined(keys, combine);
     yield* asked({ type: 'delete', key, condition: ALWAYS });
@@ -152,7 +152,7 @@ const storing = (combine: Combine) =>
     return members.length;
   };
 
-function* intersectionCount(args: readonly Buffer[]): Course {
+function* intersectionCount(args: readonly Buffer[]): CommandHandler {
   const count = integerFrom(1, arg(args, 0), 'numkeys should be greater than 0');
   if (count > args.length - 1) throw new CommandError("ERR Number of keys can't be greater than number of args");
   const options = args.slice(1 + count);
@@ -204,67 +204,67 @@ const ROWS: readonly CommandRow[] = [
   },
 ];
 
-const COURSES: readonly CourseRow[] = [
+const COURSES: readonly HandlerRow[] = [
   {
     ...{ name: 'srandmember', arity: -2, flags: ['readonly'], since: '1.0.0', usage: 'key [count]' },
     summary: 'Members at random. A negative count may give one several times',
-    course: random,
+    handler: random,
   },
   {
     ...{ name: 'spop', arity: -2, flags: ['write', 'fast'], since: '1.0.0', usage: 'key [count]' },
     summary: 'Takes members out at random',
     delivers: 'wholeCount',
-    course: pop,
+    handler: pop,
   },
   {
     ...{ name: 'smove', arity: 4, flags: ['write', 'fast'], keys: [1, 2, 1], since: '1.0.0' },
     usage: 'source destination member',
     summary: 'Moves a member from one set to another',
-    course: move,
+    handler: move,
   },
   {
     ...{ name: 'sunion', arity: -2, flags: ['readonly'], keys: ALL_KEYS, since: '1.0.0', usage: 'key [key ...]' },
     summary: 'What is in any of several sets',
-    course: combining(union),
+    handler: combining(union),
   },
   {
     ...{ name: 'sinter', arity: -2, flags: ['readonly'], keys: ALL_KEYS, since: '1.0.0', usage: 'key [key ...]' },
     summary: 'What is in all of them',
-    course: combining(intersection),
+    handler: combining(intersection),
   },
   {
     ...{ name: 'sdiff', arity: -2, flags: ['readonly'], keys: ALL_KEYS, since: '1.0.0', usage: 'key [key ...]' },
     summary: 'What is in the first and in none of the others',
-    course: combining(difference),
+    handler: combining(difference),
   },
   {
     ...{ name: 'sunionstore', arity: -3, flags: ['write', 'denyoom'], keys: ALL_KEYS, since: '1.0.0' },
     usage: 'destination key [key ...]',
     summary: 'Stores what SUNION gives, and tells how many that are',
-    course: storing(union),
+    handler: storing(union),
   },
   {
     ...{ name: 'sinterstore', arity: -3, flags: ['write', 'denyoom'], keys: ALL_KEYS, since: '1.0.0' },
     usage: 'destination key [key ...]',
     summary: 'Stores what SINTER gives',
-    course: storing(intersection),
+    handler: storing(intersection),
   },
   {
     ...{ name: 'sdiffstore', arity: -3, flags: ['write', 'denyoom'], keys: ALL_KEYS, since: '1.0.0' },
     usage: 'destination key [key ...]',
     summary: 'Stores what SDIFF gives',
-    course: storing(difference),
+    handler: storing(difference),
   },
   {
     ...{ name: 'sintercard', arity: -3, flags: ['readonly', 'movablekeys'], keys: NO_KEYS, since: '7.0.0' },
     usage: 'numkeys key [key ...] [LIMIT limit]',
     summary: 'How many members SINTER would give',
     findKeys: keysBehind(0),
-    course: intersectionCount,
+    handler: intersectionCount,
   },
 ];
 
 export const SET_COMMANDS: readonly Command[] = [
   ...ROWS.map((row) => toCommand('set', row)),
-  ...COURSES.map((row) => courseCommand('set', row)),
+  ...COURSES.map((row) => handlerCommand('set', row)),
 ];

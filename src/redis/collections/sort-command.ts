@@ -18,10 +18,10 @@ import {
   wrongType,
 } from '../command.js';
 import { ITEMS_A_PIECE, mapPaced, sortPaced } from '../pacing.js';
-import { asked, type Course } from '../plan.js';
+import { asked, type CommandHandler } from '../plan.js';
 import type { Reply } from '../replies.js';
-import { courseCommand, runCourse } from './collection-command.js';
-import { oneByOne } from './one-by-one.js';
+import { handlerCommand, runHandler } from './collection-command.js';
+import { scatterGather } from './one-by-one.js';
 import type { Steps } from './collection-draft.js';
 import { List } from './list-commands.js';
 import { readAll } from './set-commands.js';
@@ -127,7 +127,7 @@ function* inOrder(source: Uint8Array, options: Options): Steps<readonly Uint8Arr
   return yield* mapPaced(sorted, ({ element }) => element);
 }
 
-function* sort(args: readonly Buffer[]): Course {
+function* sort(args: readonly Buffer[]): CommandHandler {
   const source = arg(args, 0);
   const options = optionsIn(args.slice(1));
   const { from, count, gets, target } = options;
@@ -153,7 +153,7 @@ function readsOthers(args: readonly Buffer[]): boolean {
 }
 
 /** Behind STORE, of which the last counts. */
-function placeOfTarget(args: readonly Buffer[]): Command['keys'] {
+function targetKeyIndex(args: readonly Buffer[]): Command['keys'] {
   let place = 0;
   for (let i = 1; i < args.length - 1; i++) {
     const option = word(args, i);
@@ -168,23 +168,23 @@ const USAGE = 'key [BY pattern] [LIMIT offset count] [GET pattern [GET pattern .
 
 function sorting(
   row: Pick<Command, 'name' | 'flags' | 'since' | 'usage' | 'summary' | 'findKeys'>,
-  course = sort,
+  handler = sort,
 ): Command {
-  const command: Command = courseCommand('generic', {
+  const command: Command = handlerCommand('generic', {
     ...row,
     arity: -2,
     keys: ONE_KEY,
-    course,
+    handler,
     buildsKeys: readsOthers,
     run: async (client, args): Promise<Reply> =>
       readsOthers(args)
-        ? client.requests.alone((ask) => oneByOne(ask, course(args), client.protocol))
-        : runCourse(client, command, args),
+        ? client.requests.alone((ask) => scatterGather(ask, handler(args), client.protocol))
+        : runHandler(client, command, args),
   });
   return command;
 }
 
-function sortOnly(args: readonly Buffer[]): Course {
+function sortOnly(args: readonly Buffer[]): CommandHandler {
   if (optionsIn(args.slice(1)).target !== undefined) throw syntaxError();
   return sort(args);
 }
@@ -199,7 +199,7 @@ export const SORT_COMMANDS: readonly Command[] = [
     },
     summary:
       'The elements of a list, a set or a sorted set in the order of their numbers, or of their texts. With patterns, others may change something in between',
-    findKeys: placeOfTarget,
+    findKeys: targetKeyIndex,
   }),
   sorting(
     {

@@ -17,8 +17,8 @@ import {
 } from '../command.js';
 import { parseDouble } from '../doubles.js';
 import { forEachPaced, mapPaced, type Paced, sortPaced } from '../pacing.js';
-import { asked, type Course } from '../plan.js';
-import { type CourseRow, courseCommand } from './collection-command.js';
+import { asked, type CommandHandler } from '../plan.js';
+import { type HandlerRow, handlerCommand } from './collection-command.js';
 import type { Steps } from './collection-draft.js';
 import { readAll } from './set-commands.js';
 import { type ScoredMember, SortedSet } from './sorted-set.js';
@@ -143,18 +143,18 @@ function* combined(
 }
 
 const telling = (form: Form) =>
-  function* (args: readonly Buffer[]): Course {
+  function* (args: readonly Buffer[]): CommandHandler {
     const question = questionIn(args, form, false);
     return yield* membersReply(yield* combined(form.combine, question), question.withScores);
   };
 
 const storing = (form: Form) =>
-  function* (args: readonly Buffer[]): Course {
+  function* (args: readonly Buffer[]): CommandHandler {
     const question = questionIn(args.slice(1), form, true);
     return yield* store(arg(args, 0), yield* combined(form.combine, question));
   };
 
-function* intersectionCount(args: readonly Buffer[]): Course {
+function* intersectionCount(args: readonly Buffer[]): CommandHandler {
   const count = integer(arg(args, 0));
   if (count < 1) throw new CommandError("ERR at least 1 input key is needed for 'zintercard' command");
   if (count > args.length - 1) throw syntaxError();
@@ -170,26 +170,26 @@ const OPTIONS = '[WEIGHTS weight [weight ...]] [AGGREGATE SUM | MIN | MAX]';
 const KEYS = 'numkeys key [key ...]';
 
 /** One that tells the members, and one that stores them. */
-function pairOf(form: Form, told: string, since: string): readonly CourseRow[] {
+function pairOf(form: Form, told: string, since: string): readonly HandlerRow[] {
   const options = form.hasWeights ? ` ${OPTIONS}` : '';
   return [
     {
       ...{ name: form.name, arity: -3, flags: READ, keys: NO_KEYS, since: '6.2.0', findKeys: keysBehind(0) },
       usage: `${KEYS}${options} [WITHSCORES]`,
       summary: told,
-      course: telling(form),
+      handler: telling(form),
     },
     {
       ...{ name: `${form.name}store`, arity: -4, flags: WRITE, keys: ONE_KEY, since },
       usage: `destination ${KEYS}${options}`,
       summary: `Stores what ${form.name.toUpperCase()} gives, and tells how many that are`,
       findKeys: keysBehind(1),
-      course: storing({ ...form, name: `${form.name}store` }),
+      handler: storing({ ...form, name: `${form.name}store` }),
     },
   ];
 }
 
-const ROWS: readonly CourseRow[] = [
+const ROWS: readonly HandlerRow[] = [
   ...pairOf(
     { name: 'zunion', combine: union, hasWeights: true },
     'What is in any of several sorted sets; scores are added up, or as asked for',
@@ -206,8 +206,8 @@ const ROWS: readonly CourseRow[] = [
     usage: `${KEYS} [LIMIT limit]`,
     summary: 'How many members ZINTER would give',
     findKeys: keysBehind(0),
-    course: intersectionCount,
+    handler: intersectionCount,
   },
 ];
 
-export const SORTED_SET_COMBINING_COMMANDS: readonly Command[] = ROWS.map((row) => courseCommand('zset', row));
+export const SORTED_SET_COMBINING_COMMANDS: readonly Command[] = ROWS.map((row) => handlerCommand('zset', row));

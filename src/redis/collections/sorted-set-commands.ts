@@ -16,11 +16,11 @@ import {
   word,
 } from '../command.js';
 import { doubleText, parseDouble } from '../doubles.js';
-import { ask, type Course, type CourseContext, type Plan } from '../plan.js';
+import { ask, type CommandHandler, type HandlerContext, type Plan } from '../plan.js';
 import { type CommandRow, toCommand } from '../planned-command.js';
 import type { Reply } from '../replies.js';
 import { textOf } from '../scripts/program.js';
-import { type CourseRow, courseCommand } from './collection-command.js';
+import { type HandlerRow, handlerCommand } from './collection-command.js';
 import type { Steps } from './collection-draft.js';
 import { countIn, ROOT_NAME } from '../../order/ordered.js';
 import { scanFields } from './scan-fields.js';
@@ -42,9 +42,9 @@ export const scoredReply = (members: readonly ScoredMember[]): Reply => ({
 
 /** A course about one sorted set. What is wrong with the words is told before it is looked at. */
 export const onSortedSet = (
-  workOf: (args: readonly Buffer[], context: CourseContext) => (set: SortedSet) => Steps<Reply>,
+  workOf: (args: readonly Buffer[], context: HandlerContext) => (set: SortedSet) => Steps<Reply>,
 ) =>
-  function* (args: readonly Buffer[], context: CourseContext): Course {
+  function* (args: readonly Buffer[], context: HandlerContext): CommandHandler {
     const work = workOf(args, context);
     const set = yield* SortedSet.open(arg(args, 0));
     const reply = yield* work(set);
@@ -52,10 +52,10 @@ export const onSortedSet = (
     return reply;
   };
 
-function scoresOf(args: readonly Buffer[], tell: (scores: readonly Reply[]) => Reply): Plan {
+function scoresOf(args: readonly Buffer[], toReply: (scores: readonly Reply[]) => Reply): Plan {
   const names = args.slice(1).map(fieldOf);
   return ask({ type: 'get', key: arg(args, 0), hash: { type: 'fields', names, of: 'zset' } }, ({ value }) =>
-    tell(valuesIn(value, names.length).map((bytes) => scoreReply(bytes === null ? undefined : scoreIn(bytes)))),
+    toReply(valuesIn(value, names.length).map((bytes) => scoreReply(bytes === null ? undefined : scoreIn(bytes)))),
   );
 }
 
@@ -146,7 +146,7 @@ const rank = (isReversed: boolean) => (args: readonly Buffer[]) => {
   return function* (set: SortedSet): Steps<Reply> {
     const [score] = yield* set.scoresOf([member]);
     if (score === undefined) return withScore ? { type: 'no-array' } : null;
-    const place = yield* set.placeOf({ member, score });
+    const place = yield* set.rankOf({ member, score });
     const told = isReversed ? set.count - 1 - place : place;
     return withScore ? [told, scoreReply(score)] : told;
   };
@@ -162,7 +162,7 @@ function* take(set: SortedSet, end: ScoreEnd, count: number): Steps<ScoredMember
 
 const pop =
   (end: ScoreEnd) =>
-  (args: readonly Buffer[], { quota }: CourseContext) => {
+  (args: readonly Buffer[], { quota }: HandlerContext) => {
     if (args.length > 2) throw syntaxError();
     const count = args.length < 2 ? undefined : positive(arg(args, 1));
     return function* (set: SortedSet): Steps<Reply> {
@@ -178,7 +178,7 @@ export function* popFirstScored(
   keys: readonly Uint8Array[],
   end: ScoreEnd,
   count: number,
-  { quota }: CourseContext,
+  { quota }: HandlerContext,
 ): Steps<Popped | undefined> {
   for (const key of keys) {
     const set = yield* SortedSet.open(key);
@@ -196,7 +196,7 @@ interface Popped {
 }
 
 /** `numkeys key [key ...] MIN|MAX [COUNT count]` */
-export function* popFromAnySortedSet(args: readonly Buffer[], context: CourseContext): Course {
+export function* popFromAnySortedSet(args: readonly Buffer[], context: HandlerContext): CommandHandler {
   const places = integerFrom(1, arg(args, 0), 'numkeys should be greater than 0');
   const options = args.slice(1 + places);
   const end = word(options, 0);
@@ -285,44 +285,44 @@ const ROWS: readonly CommandRow[] = [
   },
 ];
 
-const COURSES: readonly CourseRow[] = [
+const COURSES: readonly HandlerRow[] = [
   {
     ...{ name: 'zadd', arity: -4, flags: WRITE, since: '1.2.0' },
     usage: 'key [NX | XX] [GT | LT] [CH] [INCR] score member [score member ...]',
     summary: 'Gives scores to members, and tells how many are new',
-    course: onSortedSet(add),
+    handler: onSortedSet(add),
   },
   {
     ...{ name: 'zincrby', arity: 4, flags: WRITE, since: '1.2.0', usage: 'key increment member' },
     summary: 'Adds to the score of a member',
-    course: onSortedSet(increment),
+    handler: onSortedSet(increment),
   },
   {
     ...{ name: 'zrem', arity: -3, flags: ['write', 'fast'], since: '1.2.0', usage: 'key member [member ...]' },
     summary: 'Removes members and tells how many there were; with the last one the key ends',
-    course: onSortedSet(remove),
+    handler: onSortedSet(remove),
   },
   {
     ...{ name: 'zrank', arity: -3, flags: READ, since: '2.0.0', usage: 'key member [WITHSCORE]' },
     summary: 'How many members come before one',
-    course: onSortedSet(rank(false)),
+    handler: onSortedSet(rank(false)),
   },
   {
     ...{ name: 'zrevrank', arity: -3, flags: READ, since: '2.0.0', usage: 'key member [WITHSCORE]' },
     summary: 'How many come behind it',
-    course: onSortedSet(rank(true)),
+    handler: onSortedSet(rank(true)),
   },
   {
     ...{ name: 'zpopmin', arity: -2, flags: ['write', 'fast'], since: '5.0.0', usage: 'key [count]' },
     summary: 'Takes out the members with the lowest scores',
     delivers: 'wholeCount',
-    course: onSortedSet(pop('min')),
+    handler: onSortedSet(pop('min')),
   },
   {
     ...{ name: 'zpopmax', arity: -2, flags: ['write', 'fast'], since: '5.0.0', usage: 'key [count]' },
     summary: 'Takes out those with the highest',
     delivers: 'wholeCount',
-    course: onSortedSet(pop('max')),
+    handler: onSortedSet(pop('max')),
   },
   {
     ...{ name: 'zmpop', arity: -4, flags: ['write', 'movablekeys'], keys: NO_KEYS, since: '7.0.0' },
@@ -330,16 +330,16 @@ const COURSES: readonly CourseRow[] = [
     summary: 'The same for the first of several sorted sets that has any',
     findKeys: keysBehind(0),
     delivers: 'wholeCount',
-    course: popFromAnySortedSet,
+    handler: popFromAnySortedSet,
   },
   {
     ...{ name: 'zrandmember', arity: -2, flags: ['readonly'], since: '6.2.0', usage: 'key [count [WITHSCORES]]' },
     summary: 'Members at random. A negative count may give one several times',
-    course: onSortedSet(random),
+    handler: onSortedSet(random),
   },
 ];
 
 export const SORTED_SET_COMMANDS: readonly Command[] = [
   ...ROWS.map((row) => toCommand('zset', row)),
-  ...COURSES.map((row) => courseCommand('zset', row)),
+  ...COURSES.map((row) => handlerCommand('zset', row)),
 ];

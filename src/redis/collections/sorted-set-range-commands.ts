@@ -3,9 +3,9 @@ import { removingRange } from './sorted-set-removal.js';
 import { ALWAYS } from '../../store/requests.js';
 import { arg, type Command, type CommandFlag } from '../command.js';
 import { mapPaced, type Paced, sortPaced } from '../pacing.js';
-import { asked, type Course } from '../plan.js';
+import { asked, type CommandHandler } from '../plan.js';
 import type { Reply } from '../replies.js';
-import { type CourseRow, courseCommand } from './collection-command.js';
+import { type HandlerRow, handlerCommand } from './collection-command.js';
 import type { Steps } from './collection-draft.js';
 import { SortedSet, type ScoredMember } from './sorted-set.js';
 import { onSortedSet, scoredPair } from './sorted-set-commands.js';
@@ -31,7 +31,7 @@ const count = (kind: RangeKind) =>
   });
 
 /** In place of whatever the key holds. @param members in their order */
-export function* store(key: Buffer, members: readonly ScoredMember[]): Course {
+export function* store(key: Buffer, members: readonly ScoredMember[]): CommandHandler {
   yield* asked({ type: 'delete', key, condition: ALWAYS });
   const set = yield* SortedSet.open(key);
   yield* set.fill(members);
@@ -39,7 +39,7 @@ export function* store(key: Buffer, members: readonly ScoredMember[]): Course {
   return members.length;
 }
 
-function* storeRange([target, ...args]: readonly Buffer[]): Course {
+function* storeRange([target, ...args]: readonly Buffer[]): CommandHandler {
   const { find } = rangeQuery(args.slice(1), { stores: true });
   const members = yield* find(yield* SortedSet.open(arg(args, 0)));
   return yield* store(arg([target ?? Buffer.alloc(0)], 0), yield* sortPaced(members, inOrder));
@@ -56,60 +56,60 @@ export function inOrder(a: ScoredMember, b: ScoredMember): number {
   return a.score === b.score ? Buffer.compare(a.member, b.member) : a.score - b.score;
 }
 
-const ROWS: readonly CourseRow[] = [
+const ROWS: readonly HandlerRow[] = [
   {
     ...{ name: 'zrange', arity: -4, flags: READ, since: '1.2.0' },
     usage: 'key start stop [BYSCORE | BYLEX] [REV] [LIMIT offset count] [WITHSCORES]',
     summary: 'Members from one place to another, by their scores, or, where these are equal, by their bytes',
-    course: range({}),
+    handler: range({}),
   },
   {
     ...{ name: 'zrevrange', arity: -4, flags: READ, since: '1.2.0', usage: 'key start stop [WITHSCORES]' },
     summary: 'The same from the highest score on',
-    course: range({ kind: 'rank', isReversed: true }),
+    handler: range({ kind: 'rank', isReversed: true }),
   },
   {
     ...{ name: 'zrangebyscore', arity: -4, flags: READ, since: '1.0.5' },
     usage: 'key min max [WITHSCORES] [LIMIT offset count]',
     summary: 'Members with scores from `min` to `max`; an end behind `(` is excluded',
-    course: range({ kind: 'score', isReversed: false }),
+    handler: range({ kind: 'score', isReversed: false }),
   },
   {
     ...{ name: 'zrevrangebyscore', arity: -4, flags: READ, since: '2.2.0' },
     usage: 'key max min [WITHSCORES] [LIMIT offset count]',
     summary: 'The same from the highest score on',
-    course: range({ kind: 'score', isReversed: true }),
+    handler: range({ kind: 'score', isReversed: true }),
   },
   {
     ...{ name: 'zrangebylex', arity: -4, flags: READ, since: '2.8.9', usage: 'key min max [LIMIT offset count]' },
     summary: 'Members of equal scores by their bytes, from `[a` or `(a` to `[b` or `(b`; `-` and `+` are the ends',
-    course: range({ kind: 'lex', isReversed: false }),
+    handler: range({ kind: 'lex', isReversed: false }),
   },
   {
     ...{ name: 'zrevrangebylex', arity: -4, flags: READ, since: '2.8.9', usage: 'key max min [LIMIT offset count]' },
     summary: 'The same from the last one on',
-    course: range({ kind: 'lex', isReversed: true }),
+    handler: range({ kind: 'lex', isReversed: true }),
   },
   {
     ...{ name: 'zrangestore', arity: -5, flags: ['write', 'denyoom'], keys: [1, 2, 1], since: '6.2.0' },
     usage: 'destination source min max [BYSCORE | BYLEX] [REV] [LIMIT offset count]',
     summary: 'Stores what ZRANGE gives, and tells how many that are',
-    course: storeRange,
+    handler: storeRange,
   },
   {
     ...{ name: 'zcount', arity: 4, flags: ['readonly', 'fast'], since: '2.0.0', usage: 'key min max' },
     summary: 'How many members ZRANGEBYSCORE would give',
-    course: count('score'),
+    handler: count('score'),
   },
   {
     ...{ name: 'zlexcount', arity: 4, flags: ['readonly', 'fast'], since: '2.8.9', usage: 'key min max' },
     summary: 'How many ZRANGEBYLEX would give',
-    course: count('lex'),
+    handler: count('lex'),
   },
 ];
 
 export const SORTED_SET_RANGE_COMMANDS: readonly Command[] = [
-  ...ROWS.map((row) => courseCommand('zset', row)),
+  ...ROWS.map((row) => handlerCommand('zset', row)),
   removingRange(
     {
       ...{ name: 'zremrangebyrank', arity: 4, flags: ['write'], since: '2.0.0', usage: 'key start stop' },

@@ -6,8 +6,8 @@ import type { Steps } from './collection-draft.js';
 import type { ScoredMember, SortedSet } from './sorted-set.js';
 
 /** From a place to another, which is excluded. Nothing is there if it is not behind the first. */
-export type Places = readonly [from: number, to: number];
-export type Range = (set: SortedSet) => Steps<Places>;
+export type RankRange = readonly [from: number, to: number];
+export type Range = (set: SortedSet) => Steps<RankRange>;
 export type RangeKind = 'rank' | 'score' | 'lex';
 
 const ZERO = Uint8Array.of(0);
@@ -58,12 +58,12 @@ function lexBound(bytes: Buffer): '-' | '+' | Bound<Buffer> {
 function byLex(least: Buffer, most: Buffer): Range {
   const [min, max] = [lexBound(least), lexBound(most)];
   return function* (set) {
-    const placeOf = function* (bound: typeof min, isLast: boolean): Steps<number> {
+    const rankOf = function* (bound: typeof min, isLast: boolean): Steps<number> {
       if (typeof bound === 'string') return bound === '-' ? 0 : set.count;
       const isBehind = bound.isExcluded !== isLast;
       return yield* placeOfMember(set, concatBytes([bound.value, isBehind ? ZERO : EMPTY_BYTES]));
     };
-    return [yield* placeOf(min, false), yield* placeOf(max, true)];
+    return [yield* rankOf(min, false), yield* rankOf(max, true)];
   };
 }
 
@@ -72,7 +72,7 @@ function* placeOfMember(set: SortedSet, member: Uint8Array): Steps<number> {
   const [first] = yield* set.slice(0, 1);
   const [last] = yield* set.slice(set.count - 1, set.count);
   if (first === undefined || last === undefined) return 0;
-  if (first.score === last.score) return yield* set.placeOf({ score: first.score, member });
+  if (first.score === last.score) return yield* set.rankOf({ score: first.score, member });
   let [low, high] = [0, set.count];
   while (low < high) {
     const middle = (low + high) >>> 1;
@@ -89,7 +89,7 @@ export function rangeOf(kind: RangeKind, min: Buffer, max: Buffer, isReversed = 
   return kind === 'score' ? byScore(min, max) : byLex(min, max);
 }
 
-export const sizeOf = ([from, to]: Places): number => Math.max(0, to - from);
+export const sizeOf = ([from, to]: RankRange): number => Math.max(0, to - from);
 
 export interface RangeQuery {
   readonly withScores: boolean;

@@ -5,7 +5,7 @@ import { arg, type Command, integer } from '../command.js';
 import { announce } from '../pacing.js';
 import { asked } from '../plan.js';
 import type { Reply } from '../replies.js';
-import type { CourseRow } from './collection-command.js';
+import type { HandlerRow } from './collection-command.js';
 import type { Steps } from './collection-draft.js';
 import { A_STEP, type Removal, removingCommand } from './removal-in-steps.js';
 import { onSortedSet } from './sorted-set-commands.js';
@@ -51,6 +51,6 @@ const REMOVALS: Readonly<Record<RangeKind, Removal>> = {
 };
 
 /** @param row without what it does */
-export function removingRange(row: Omit<CourseRow, 'course'>, kind: RangeKind): Command {
-  return removingCommand('zset', { ...row, course: removeAtOnce(kind) }, REMOVALS[kind]);
+export function removingRange(row: Omit<HandlerRow, 'handler'>, kind: RangeKind): Command {
+  return removingCommand('zset', { ...row, handler: removeAtOnce(kind) }, REMOVALS[kind]);
 }

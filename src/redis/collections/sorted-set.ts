@@ -8,7 +8,7 @@
  */
 import { concatBytes, fromLatin1, toLatin1 } from '../../base/bytes.js';
 import { type CollectionDraft, openCollection, type Order, type Steps } from './collection-draft.js';
-import { Ordered } from '../../order/ordered.js';
+import { CountedBTree } from '../../order/ordered.js';
 import { announce, ITEMS_A_PIECE, mapPaced } from '../pacing.js';
 
 export interface ScoredMember {
@@ -72,7 +72,7 @@ export class SortedSet {
   }
 
   private static *read(this: void, draft: CollectionDraft): Steps<SortedSet> {
-    return new SortedSet(draft, yield* Ordered.open(draft, { isSorted: true }));
+    return new SortedSet(draft, yield* CountedBTree.open(draft, { isSorted: true }));
   }
 
   get count(): number {
@@ -95,7 +95,7 @@ export class SortedSet {
   *put({ member, score }: ScoredMember, old: number | undefined): Steps<void> {
     if (old !== undefined) yield* this.removeOne({ member, score: old });
     const element = elementOf({ member, score });
-    yield* this.order.insert(yield* this.order.placeOf(element), element);
+    yield* this.order.insert(yield* this.order.rankOf(element), element);
     this.draft.set(MEMBER + toLatin1(member), scoreBytes(score));
   }
 
@@ -109,7 +109,7 @@ export class SortedSet {
   }
 
   *removeOne(scored: ScoredMember): Steps<void> {
-    const place = yield* this.placeOf(scored);
+    const place = yield* this.rankOf(scored);
     yield* this.remove(place, place + 1);
   }
 
@@ -125,8 +125,8 @@ export class SortedSet {
     return yield* mapPaced(yield* this.order.slice(from, to), scoredIn);
   }
 
-  placeOf(scored: ScoredMember): Steps<number> {
-    return this.order.placeOf(elementOf(scored));
+  rankOf(scored: ScoredMember): Steps<number> {
+    return this.order.rankOf(elementOf(scored));
   }
 
   /** How many have a lower score, or, with `andThis`, that score as well. */
@@ -137,7 +137,7 @@ export class SortedSet {
       bytes[at] = (bytes[at] ?? 0) + 1;
       carries = bytes[at] === 0;
     }
-    return this.order.placeOf(bytes);
+    return this.order.rankOf(bytes);
   }
 
   *save(): Steps<void> {

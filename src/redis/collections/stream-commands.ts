@@ -2,10 +2,10 @@
 import { valuesIn } from '../../store/hashes/hash-answers.js';
 import { arg, type Command, CommandError, type CommandFlag, integer, syntaxError, word } from '../command.js';
 import { announce, mapPaced } from '../pacing.js';
-import { ask, type Course, type CourseContext, type Plan } from '../plan.js';
+import { ask, type CommandHandler, type HandlerContext, type Plan } from '../plan.js';
 import { type CommandRow, toCommand } from '../planned-command.js';
 import { OK, type Reply } from '../replies.js';
-import { type CourseRow, courseCommand } from './collection-command.js';
+import { type HandlerRow, handlerCommand } from './collection-command.js';
 import type { Steps } from './collection-draft.js';
 import { countIn, ROOT_NAME } from '../../order/ordered.js';
 import { A_STEP, removingCommand, removingNamed } from './removal-in-steps.js';
@@ -87,7 +87,7 @@ function optionsIn(args: readonly Buffer[], isAdding: boolean): AddOptions {
 }
 
 function* trimBy(stream: Stream, { most, from, limit, isAbout }: Trim): Steps<number> {
-  const excess = from === undefined ? stream.length - (most ?? 0) : yield* stream.placeOf(from);
+  const excess = from === undefined ? stream.length - (most ?? 0) : yield* stream.rankOf(from);
   const wanted = Math.min(excess, limit);
   const count = isAbout === true && wanted < stream.length ? wanted - (wanted % TRIMMED_TOGETHER) : wanted;
   if (count <= 0) return 0;
@@ -119,7 +119,7 @@ function nextId(requested: RequestedId, { lastId }: Stream): bigint {
   return (lastId & MAX_HALF) === MAX_HALF ? lastId : lastId + 1n;
 }
 
-function* add(args: readonly Buffer[], context: CourseContext): Course {
+function* add(args: readonly Buffer[], context: HandlerContext): CommandHandler {
   const { trim, onlyIfThere, end } = optionsIn(args, true);
   const content = args.slice(end + 1);
   if (content.length < 2 || content.length % 2 !== 0) {
@@ -142,7 +142,7 @@ function* add(args: readonly Buffer[], context: CourseContext): Course {
   return idText(id);
 }
 
-function* trim(args: readonly Buffer[], context: CourseContext): Course {
+function* trim(args: readonly Buffer[], context: HandlerContext): CommandHandler {
   const options = optionsIn(args, false).trim;
   if (options === undefined) throw syntaxError('XTRIM must be called with an explicit trimming strategy');
   const stream = yield* Stream.open(arg(args, 0), context);
@@ -152,7 +152,7 @@ function* trim(args: readonly Buffer[], context: CourseContext): Course {
   return removed;
 }
 
-function* remove(args: readonly Buffer[], context: CourseContext): Course {
+function* remove(args: readonly Buffer[], context: HandlerContext): CommandHandler {
   const ids = args.slice(1).map((id) => readId(id));
   const stream = yield* Stream.open(arg(args, 0), context);
   if (!stream.isThere) return 0;
@@ -163,7 +163,7 @@ function* remove(args: readonly Buffer[], context: CourseContext): Course {
 }
 
 const ranging = (isReversed: boolean) =>
-  function* (args: readonly Buffer[]): Course {
+  function* (args: readonly Buffer[]): CommandHandler {
     const [start, end] = isReversed ? [arg(args, 2), arg(args, 1)] : [arg(args, 1), arg(args, 2)];
     const [from, to] = readRange(start, end);
     if (args.length !== 3 && (args.length !== 5 || word(args, 3) !== 'count')) throw syntaxError();
@@ -174,7 +174,7 @@ const ranging = (isReversed: boolean) =>
     return yield* mapPaced(yield* stream.range(from, to, count, isReversed), entryReply);
   };
 
-function* setLastId(args: readonly Buffer[], context: CourseContext): Course {
+function* setLastId(args: readonly Buffer[], context: HandlerContext): CommandHandler {
   const lastId = readId(arg(args, 1));
   let [added, deletedId]: [number | undefined, bigint | undefined] = [undefined, undefined];
   for (let i = 2; i < args.length; i += 2) {
@@ -221,38 +221,38 @@ const ROWS: readonly CommandRow[] = [
   },
 ];
 
-const XDEL: CourseRow = {
+const XDEL: HandlerRow = {
   name: 'xdel',
   arity: -3,
   flags: ['write', 'fast'],
   since: '5.0.0',
   usage: 'key id [id ...]',
   summary: 'Removes entries by their names',
-  course: remove,
+  handler: remove,
 };
 
-const COURSES: readonly CourseRow[] = [
+const COURSES: readonly HandlerRow[] = [
   {
     ...{ name: 'xadd', arity: -5, flags: WRITE, since: '5.0.0' },
     usage: 'key [NOMKSTREAM] [<MAXLEN | MINID> [= | ~] threshold [LIMIT count]] <* | id> field value [field value ...]',
     summary: 'Adds an entry to a stream and tells its name',
-    course: add,
+    handler: add,
   },
   {
     ...{ name: 'xrange', arity: -4, flags: READ, since: '5.0.0', usage: 'key start end [COUNT count]' },
     summary: 'Entries from one name to another',
-    course: ranging(false),
+    handler: ranging(false),
   },
   {
     ...{ name: 'xrevrange', arity: -4, flags: READ, since: '5.0.0', usage: 'key end start [COUNT count]' },
     summary: 'The same, the last one first',
-    course: ranging(true),
+    handler: ranging(true),
   },
   {
     ...{ name: 'xsetid', arity: -3, flags: WRITE, since: '5.0.0' },
     usage: 'key last-id [ENTRIESADDED entries-added] [MAXDELETEDID max-deleted-id]',
     summary: 'Sets the name behind which new ones come',
-    course: setLastId,
+    handler: setLastId,
   },
 ];
 
@@ -261,7 +261,7 @@ const TRIMMED_A_STEP = Math.ceil(A_STEP / TRIMMED_TOGETHER) * TRIMMED_TOGETHER;
 
 export const STREAM_COMMANDS: readonly Command[] = [
   ...ROWS.map((row) => toCommand('stream', row)),
-  ...COURSES.map((row) => courseCommand('stream', row)),
+  ...COURSES.map((row) => handlerCommand('stream', row)),
   removingNamed('stream', XDEL, 1),
   removingCommand(
     'stream',
@@ -269,7 +269,7 @@ export const STREAM_COMMANDS: readonly Command[] = [
       ...{ name: 'xtrim', arity: -4, flags: ['write'], since: '5.0.0' },
       usage: 'key <MAXLEN | MINID> [= | ~] threshold [LIMIT count]',
       summary: 'Removes the oldest entries',
-      course: trim,
+      handler: trim,
     },
     {
       step: `local count = redis.call('XTRIM', KEYS[1], ARGV[1], '~', ARGV[#ARGV], 'LIMIT', ${TRIMMED_A_STEP})

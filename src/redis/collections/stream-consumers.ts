@@ -13,7 +13,7 @@ import { ByteReader } from '../../base/byte-reader.js';
 import { ByteWriter } from '../../base/byte-writer.js';
 import { bytesEqual, concatBytes, toLatin1 } from '../../base/bytes.js';
 import { DcacheError } from '../../base/errors.js';
-import { Ordered } from '../../order/ordered.js';
+import { CountedBTree } from '../../order/ordered.js';
 import { type Fields, fieldsWith, type Order, type Steps } from './collection-draft.js';
 
 export interface Consumer {
@@ -61,7 +61,7 @@ export class Consumers {
   /** @param writesRecords whether the cluster version allows the form with a field for each consumer */
   static *open(draft: Fields, group: number, writesRecords: boolean): Steps<Consumers> {
     const options = { isSorted: true, keyBytes: CONSUMER_KEY_BYTES };
-    const directory = yield* Ordered.open(fieldsWith(draft, `u${group}:`), options);
+    const directory = yield* CountedBTree.open(fieldsWith(draft, `u${group}:`), options);
     return new Consumers(fieldsWith(draft, `n${group}:`), directory, writesRecords);
   }
 
@@ -93,7 +93,7 @@ export class Consumers {
   *withNumber(number: number): Steps<Consumer> {
     const known = this.byNumber.get(number);
     if (known !== undefined) return known;
-    const place = yield* this.directory.placeOf(consumerKey(number));
+    const place = yield* this.directory.rankOf(consumerKey(number));
     const [element] = yield* this.directory.slice(place, place + 1);
     const consumer = element && (yield* this.find(element.subarray(CONSUMER_KEY_BYTES)));
     if (consumer?.number !== number) throw new DcacheError('INTERNAL', 'the consumer of a pending entry is missing');
@@ -118,7 +118,7 @@ export class Consumers {
     if (this.inline.delete(consumer)) return;
     this.stored.delete(consumer);
     this.records.delete(toLatin1(consumer.name));
-    const place = yield* this.directory.placeOf(consumerKey(consumer.number));
+    const place = yield* this.directory.rankOf(consumerKey(consumer.number));
     yield* this.directory.discard(place, place + 1);
   }
 
@@ -152,7 +152,7 @@ export class Consumers {
   private *moveInlineToRecords(): Steps<void> {
     for (const consumer of [...this.inline].slice(-BATCH)) {
       const key = consumerKey(consumer.number);
-      yield* this.directory.insert(yield* this.directory.placeOf(key), concatBytes([key, consumer.name]));
+      yield* this.directory.insert(yield* this.directory.rankOf(key), concatBytes([key, consumer.name]));
       this.inline.delete(consumer);
       this.stored.set(consumer, undefined);
     }

@@ -11,9 +11,9 @@ import {
   syntaxError,
   word,
 } from '../command.js';
-import type { Course, CourseContext } from '../plan.js';
+import type { CommandHandler, HandlerContext } from '../plan.js';
 import { OK, type Reply } from '../replies.js';
-import { type CourseRow, courseCommand } from './collection-command.js';
+import { type HandlerRow, handlerCommand } from './collection-command.js';
 import type { Steps } from './collection-draft.js';
 import { A_STEP, type Removal, removingCommand, removingNamed } from './removal-in-steps.js';
 import { type Entry, entryBytes, Stream } from './stream.js';
@@ -35,7 +35,7 @@ interface Opened {
 }
 
 /** @throws CommandError NOGROUP */
-function* openGroup(key: Buffer, name: Buffer, context: CourseContext): Steps<Opened> {
+function* openGroup(key: Buffer, name: Buffer, context: HandlerContext): Steps<Opened> {
   const stream = yield* Stream.open(key, context);
   const group = yield* stream.group(name);
   if (group !== undefined) return { stream, group };
@@ -43,7 +43,7 @@ function* openGroup(key: Buffer, name: Buffer, context: CourseContext): Steps<Op
   throw new CommandError(`NOGROUP No such key '${shown}' or consumer group '${name.toString()}'`);
 }
 
-function* acknowledge(args: readonly Buffer[], context: CourseContext): Course {
+function* acknowledge(args: readonly Buffer[], context: HandlerContext): CommandHandler {
   const stream = yield* Stream.open(arg(args, 0), context);
   const group = yield* stream.group(arg(args, 1));
   if (group === undefined) return 0;
@@ -55,7 +55,7 @@ function* acknowledge(args: readonly Buffer[], context: CourseContext): Course {
   return settled;
 }
 
-function* pending(args: readonly Buffer[], context: CourseContext): Course {
+function* pending(args: readonly Buffer[], context: HandlerContext): CommandHandler {
   const options = args.slice(2);
   let leastIdleMs = 0;
   if (options.length > 0 && word(options, 0) === 'idle') {
@@ -120,7 +120,7 @@ function claimOptionsIn(args: readonly Buffer[], nowMs: number): ClaimOptions {
   return { ...options, deliveredMs, deliveries };
 }
 
-function* claim(args: readonly Buffer[], context: CourseContext): Course {
+function* claim(args: readonly Buffer[], context: HandlerContext): CommandHandler {
   const leastIdleMs = Math.max(
     0,
     integerFrom(-Number.MAX_SAFE_INTEGER, arg(args, 3), 'Invalid min-idle-time argument for XCLAIM'),
@@ -155,7 +155,7 @@ function* claim(args: readonly Buffer[], context: CourseContext): Course {
   return claimed.map((entry) => (options.isShort ? idText(entry.id) : entryReply(entry)));
 }
 
-function* claimOld(args: readonly Buffer[], context: CourseContext): Course {
+function* claimOld(args: readonly Buffer[], context: HandlerContext): CommandHandler {
   const leastIdleMs = Math.max(
     0,
     integerFrom(-Number.MAX_SAFE_INTEGER, arg(args, 3), 'Invalid min-idle-time argument for XAUTOCLAIM'),
@@ -206,7 +206,7 @@ function idOrLast(text: Buffer, { lastId }: Stream): bigint {
   return text.toString('latin1') === '$' ? lastId : readId(text);
 }
 
-function* manage(args: readonly Buffer[], context: CourseContext): Course {
+function* manage(args: readonly Buffer[], context: HandlerContext): CommandHandler {
   const subcommand = word(args, 0);
   const wanted = ARITY.get(subcommand);
   if (wanted === undefined) {
@@ -294,22 +294,22 @@ export function* lagOf(stream: Stream, group: Group): Steps<number | null> {
   return read === undefined ? null : added - read;
 }
 
-const XACK: CourseRow = {
+const XACK: HandlerRow = {
   name: 'xack',
   arity: -4,
   flags: WRITE,
   since: '5.0.0',
   usage: 'key group id [id ...]',
   summary: 'Says that entries are done: they are pending no longer',
-  course: acknowledge,
+  handler: acknowledge,
 };
 
-const COURSES: readonly CourseRow[] = [
+const COURSES: readonly HandlerRow[] = [
   {
     ...{ name: 'xpending', arity: -3, flags: ['readonly'], since: '5.0.0' },
     usage: 'key group [[IDLE min-idle-time] start end count [consumer]]',
     summary: 'Entries that were handed to consumers and are not acknowledged',
-    course: pending,
+    handler: pending,
   },
   {
     ...{ name: 'xclaim', arity: -6, flags: WRITE, since: '5.0.0' },
@@ -317,18 +317,18 @@ const COURSES: readonly CourseRow[] = [
       'key group consumer min-idle-time id [id ...] [IDLE ms] [TIME unix-time-milliseconds] [RETRYCOUNT count] [FORCE] [JUSTID] [LASTID id]',
     summary: 'Hands pending entries to another consumer',
     delivers: 'upToCount',
-    course: claim,
+    handler: claim,
   },
   {
     ...{ name: 'xautoclaim', arity: -6, flags: WRITE, since: '6.2.0' },
     usage: 'key group consumer min-idle-time start [COUNT count] [JUSTID]',
     summary: 'The same for those that have been pending for so long, from a name on',
     delivers: 'upToCount',
-    course: claimOld,
+    handler: claimOld,
   },
 ];
 
-const XGROUP: CourseRow = {
+const XGROUP: HandlerRow = {
   name: 'xgroup',
   arity: -2,
   flags: ['write', 'denyoom'],
@@ -337,7 +337,7 @@ const XGROUP: CourseRow = {
   usage:
     'CREATE key group <id | $> [MKSTREAM] [ENTRIESREAD entries-read] | SETID key group <id | $> [ENTRIESREAD entries-read] | DESTROY key group | CREATECONSUMER key group consumer | DELCONSUMER key group consumer',
   summary: 'Makes, changes and removes groups and their consumers',
-  course: manage,
+  handler: manage,
 };
 
 /** DESTROY and DELCONSUMER acknowledge pending entries until the rest fits one step. `ARGV` is the subcommand, the group and perhaps the consumer. */
@@ -352,6 +352,6 @@ const REMOVAL_IN_STEPS: Removal = {
 
 export const GROUP_COMMANDS: readonly Command[] = [
   removingNamed('stream', XACK, 2),
-  ...COURSES.map((row) => courseCommand('stream', row)),
+  ...COURSES.map((row) => handlerCommand('stream', row)),
   removingCommand('stream', XGROUP, REMOVAL_IN_STEPS),
 ];

@@ -14,7 +14,7 @@
 import { ByteReader } from '../../base/byte-reader.js';
 import { ByteWriter } from '../../base/byte-writer.js';
 import { bytesEqual, concatBytes, EMPTY_BYTES, toLatin1 } from '../../base/bytes.js';
-import { Ordered, ROOT_NAME } from '../../order/ordered.js';
+import { CountedBTree, ROOT_NAME } from '../../order/ordered.js';
 import { type CollectionDraft, fieldsWith, type Order, type Steps } from './collection-draft.js';
 import {
   byName,
@@ -43,7 +43,7 @@ export interface PendingQuery {
   readonly deliveredByMs?: number;
 }
 
-interface GroupParts {
+interface GroupDeps {
   readonly draft: CollectionDraft;
   readonly number: number;
   readonly pending: Order;
@@ -63,19 +63,19 @@ export class Group {
   /** Undefined if it is unknown. */
   entriesRead: number | undefined;
   readonly consumers: Consumers;
-  private readonly parts: GroupParts;
+  private readonly deps: GroupDeps;
   private storedState: Uint8Array = EMPTY_BYTES;
   private changes = 0;
 
-  private constructor(parts: GroupParts) {
-    this.parts = parts;
-    this.consumers = parts.consumers;
+  private constructor(deps: GroupDeps) {
+    this.deps = deps;
+    this.consumers = deps.consumers;
   }
 
   static *open(draft: CollectionDraft, number: number, writesIndex: boolean): Steps<Group> {
     yield* draft.read([`c${number}`, ...['o', 'x', 'u'].map((order) => `${order}${number}:${toLatin1(ROOT_NAME)}`)]);
-    const pending = yield* Ordered.open(fieldsWith(draft, `o${number}:`), { isSorted: true, keyBytes: ID_BYTES });
-    const index = yield* Ordered.open(fieldsWith(draft, `x${number}:`), { isSorted: true });
+    const pending = yield* CountedBTree.open(fieldsWith(draft, `o${number}:`), { isSorted: true, keyBytes: ID_BYTES });
+    const index = yield* CountedBTree.open(fieldsWith(draft, `x${number}:`), { isSorted: true });
     const consumers = yield* Consumers.open(draft, number, writesIndex);
     const group = new Group({ draft, number, pending, index, consumers, writesIndex });
     const state = yield* draft.get(group.stateName);
@@ -84,7 +84,7 @@ export class Group {
   }
 
   get pendingCount(): number {
-    return this.parts.pending.count;
+    return this.deps.pending.count;
   }
 
   *pendingOf(id: bigint): Steps<Pending | undefined> {
@@ -94,7 +94,7 @@ export class Group {
 
   /** Makes an entry pending for a consumer, also one that is pending for another. */
   *deliver({ id, consumer, deliveredMs, deliveries }: Pending): Steps<void> {
-    const { draft, pending, index, writesIndex } = this.parts;
+    const { draft, pending, index, writesIndex } = this.deps;
     const { place, element } = yield* this.locate(id);
     if (element !== undefined) yield* this.removeAt(place, element);
     consumer.pending++;
@@ -102,7 +102,7 @@ export class Group {
     if (writesIndex) {
       const key = indexKey(consumer, id);
       yield* pending.insert(place, concatBytes([idBytes(id), delivery]));
-      yield* index.insert(yield* index.placeOf(key), key);
+      yield* index.insert(yield* index.rankOf(key), key);
     } else {
       yield* pending.insert(place, idBytes(id));
       draft.set(this.deliveryName(idBytes(id)), delivery);
@@ -121,7 +121,7 @@ export class Group {
 
   /** The IDs of the first and the last pending entry, of which there must be one. */
   *pendingBounds(): Steps<[first: bigint, last: bigint]> {
-    const { pending } = this.parts;
+    const { pending } = this.deps;
     const [first = EMPTY_BYTES] = yield* pending.slice(0, 1);
     const [last = EMPTY_BYTES] = yield* pending.slice(pending.count - 1, pending.count);
     return [idIn(first), idIn(last)];
@@ -129,14 +129,14 @@ export class Group {
 
   /** The consumers that have pending entries, sorted by name. */
   *busyConsumers(): Steps<Consumer[]> {
-    const { pending, index } = this.parts;
+    const { pending, index } = this.deps;
     if (index.count < pending.count) return (yield* this.consumers.all()).filter((each) => each.pending > 0);
     const busy: Consumer[] = [];
     for (let place = 0; place < index.count;) {
       const [key = EMPTY_BYTES] = yield* index.slice(place, place + 1);
       const number = consumerNumberIn(key);
       busy.push(yield* this.consumers.withNumber(number));
-      place = yield* index.placeOf(consumerKey(number + 1));
+      place = yield* index.rankOf(consumerKey(number + 1));
     }
     return busy.sort(byName);
   }
@@ -149,12 +149,12 @@ export class Group {
     consumer,
     deliveredByMs = Infinity,
   }: PendingQuery = {}): Steps<Pending[]> {
-    const { draft, pending, index } = this.parts;
+    const { draft, pending, index } = this.deps;
     const indexEnd = consumer && (yield* this.completeIndexEnd(consumer));
     const usesIndex = consumer !== undefined && indexEnd !== undefined;
     const end = indexEnd ?? pending.count;
     const found: Pending[] = [];
-    let place = yield* usesIndex ? index.placeOf(indexKey(consumer, from)) : pending.placeOf(idBytes(from));
+    let place = yield* usesIndex ? index.rankOf(indexKey(consumer, from)) : pending.rankOf(idBytes(from));
     // The first stretch is no longer than the result, which is enough unless a filter drops entries.
     for (
       let length = Math.min(count, STRETCH);
@@ -190,7 +190,7 @@ export class Group {
 
   /** Deletes all fields. The object is not used afterwards. */
   *clear(): Steps<void> {
-    const { draft, pending, index } = this.parts;
+    const { draft, pending, index } = this.deps;
     if (index.count === pending.count) yield* pending.discard(0, pending.count);
     for (const element of yield* pending.remove(0, pending.count)) {
       if (isBareId(element)) draft.delete(this.deliveryName(element));
@@ -204,7 +204,7 @@ export class Group {
 
   /** Writes the changes to the draft of the stream, which is saved afterwards. */
   save(): void {
-    const { draft, pending, index } = this.parts;
+    const { draft, pending, index } = this.deps;
     const writer = new ByteWriter().raw(idBytes(this.lastId)).varint((this.entriesRead ?? -1) + 1);
     this.consumers.save(writer);
     const state = writer.finish();
@@ -216,15 +216,15 @@ export class Group {
 
   /** Where the entries of a consumer end in the index; undefined if some of them are not in it. */
   private *completeIndexEnd({ number, pending }: Consumer): Steps<number | undefined> {
-    const { index } = this.parts;
-    const end = yield* index.placeOf(consumerKey(number + 1));
-    return end - (yield* index.placeOf(consumerKey(number))) === pending ? end : undefined;
+    const { index } = this.deps;
+    const end = yield* index.rankOf(consumerKey(number + 1));
+    return end - (yield* index.rankOf(consumerKey(number))) === pending ? end : undefined;
   }
 
   /** The pending entries that a range of the index refers to. */
   private *indexedElements(from: number, to: number): Steps<Uint8Array[]> {
     const elements: Uint8Array[] = [];
-    for (const key of yield* this.parts.index.slice(from, to)) {
+    for (const key of yield* this.deps.index.slice(from, to)) {
       const { element } = yield* this.locate(idIn(key.subarray(CONSUMER_KEY_BYTES)));
       if (element !== undefined) elements.push(element);
     }
@@ -233,19 +233,19 @@ export class Group {
 
   /** The place that an ID has or would have among the pending entries, and its element if it is pending. */
   private *locate(id: bigint): Steps<{ readonly place: number; readonly element: Uint8Array | undefined }> {
-    const { pending } = this.parts;
-    const place = yield* pending.placeOf(idBytes(id));
+    const { pending } = this.deps;
+    const place = yield* pending.rankOf(idBytes(id));
     const [element] = yield* pending.slice(place, place + 1);
     return { place, element: element !== undefined && idIn(element) === id ? element : undefined };
   }
 
   private *removeAt(place: number, element: Uint8Array): Steps<void> {
-    const { draft, pending, index } = this.parts;
+    const { draft, pending, index } = this.deps;
     const { id, consumer } = yield* this.pendingIn(element);
     consumer.pending--;
     if (isBareId(element)) draft.delete(this.deliveryName(element));
     else {
-      const indexPlace = yield* index.placeOf(indexKey(consumer, id));
+      const indexPlace = yield* index.rankOf(indexKey(consumer, id));
       yield* index.discard(indexPlace, indexPlace + 1);
     }
     yield* pending.discard(place, place + 1);
@@ -257,18 +257,18 @@ export class Group {
   }
 
   private *deliveryOf(element: Uint8Array): Steps<[consumer: number, deliveredMs: number, deliveries: number]> {
-    const { draft } = this.parts;
+    const { draft } = this.deps;
     const bytes = isBareId(element) ? yield* draft.get(this.deliveryName(element)) : element.subarray(ID_BYTES);
     const reader = new ByteReader(bytes ?? EMPTY_BYTES);
     return [reader.varint(), reader.varint(), reader.varint()];
   }
 
   private get stateName(): string {
-    return `c${this.parts.number}`;
+    return `c${this.deps.number}`;
   }
 
   private deliveryName(id: Uint8Array): string {
-    return `i${this.parts.number}:${toLatin1(id)}`;
+    return `i${this.deps.number}:${toLatin1(id)}`;
   }
 
   private decodeState(state: Uint8Array): void {

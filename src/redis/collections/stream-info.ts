@@ -1,9 +1,9 @@
 /** XINFO: what there is to know of a stream. */
 import { nameOf } from '../../store/databases.js';
 import { arg, type Command, CommandError, integer, syntaxError, word } from '../command.js';
-import type { Course } from '../plan.js';
+import type { CommandHandler } from '../plan.js';
 import type { Reply } from '../replies.js';
-import { courseCommand } from './collection-command.js';
+import { handlerCommand } from './collection-command.js';
 import type { Steps } from './collection-draft.js';
 import { Stream } from './stream.js';
 import { entryReply } from './stream-commands.js';
@@ -98,7 +98,7 @@ function* describeFully(stream: Stream, count: number): Steps<Reply> {
   return map({ ...(yield* inShort(stream)), entries, groups });
 }
 
-function* look(args: readonly Buffer[]): Course {
+function* look(args: readonly Buffer[]): CommandHandler {
   const subcommand = word(args, 0);
   if (!['stream', 'groups', 'consumers'].includes(subcommand)) {
     throw new CommandError(`ERR unknown subcommand '${arg(args, 0).toString()}'. Try XINFO HELP.`);
@@ -129,9 +129,9 @@ function* look(args: readonly Buffer[]): Course {
   return yield* describeFully(stream, count);
 }
 
-export const XINFO_COMMAND: Command = courseCommand('stream', {
+export const XINFO_COMMAND: Command = handlerCommand('stream', {
   ...{ name: 'xinfo', arity: -2, flags: ['readonly'], keys: [2, 2, 1], since: '5.0.0' },
   usage: 'STREAM key [FULL [COUNT count]] | GROUPS key | CONSUMERS key group',
   summary: 'Tells of a stream, its groups and their consumers',
-  course: look,
+  handler: look,
 });

@@ -5,11 +5,11 @@ import { valuesIn } from '../../store/hashes/hash-answers.js';
 import { isStorableKey } from '../../store/requests.js';
 import { arg, type Command, CommandError, integer, NO_KEYS, syntaxError, word } from '../command.js';
 import { mapPaced } from '../pacing.js';
-import type { Course, CourseContext } from '../plan.js';
+import type { CommandHandler, HandlerContext } from '../plan.js';
 import type { RedisClient } from '../redis-client.js';
 import type { Reply } from '../replies.js';
 import { takeOrWait } from './blocking-command.js';
-import { type CourseRow, courseCommand, runCourse } from './collection-command.js';
+import { type HandlerRow, handlerCommand, runHandler } from './collection-command.js';
 import type { Steps } from './collection-draft.js';
 import { entryBytes, lastIdIn, STATE_NAME, Stream } from './stream.js';
 import { entryReply } from './stream-commands.js';
@@ -35,7 +35,7 @@ interface Reading {
 const SEEN_RESOLUTION_MS = 20;
 
 /** The place behind STREAMS; undefined: there is none. */
-function placeOfStreams(args: readonly Buffer[]): number | undefined {
+function streamsArgumentIndex(args: readonly Buffer[]): number | undefined {
   for (let i = 0; i < args.length; i++) {
     const option = word(args, i);
     if (option === 'streams') return i + 1;
@@ -45,13 +45,13 @@ function placeOfStreams(args: readonly Buffer[]): number | undefined {
 }
 
 function placesOfKeys(args: readonly Buffer[]): Command['keys'] {
-  const at = placeOfStreams(args);
+  const at = streamsArgumentIndex(args);
   const count = at === undefined ? 0 : (args.length - at) / 2;
   return at === undefined || count < 1 || !Number.isInteger(count) ? NO_KEYS : [at + 1, at + count, 1];
 }
 
 function readingIn(name: string, args: readonly Buffer[]): Reading {
-  const at = placeOfStreams(args);
+  const at = streamsArgumentIndex(args);
   if (at === undefined) throw syntaxError();
   let [count, waitMs]: [number, number | undefined] = [Infinity, undefined];
   let group: Reading['group'];
@@ -113,7 +113,7 @@ function* startOf(stream: Stream, id: Buffer): Steps<bigint> {
   return last === undefined ? stream.lastId : last.id - 1n;
 }
 
-function* read(args: readonly Buffer[], { quota }: CourseContext): Course {
+function* read(args: readonly Buffer[], { quota }: HandlerContext): CommandHandler {
   const { keys, ids, count } = readingIn('xread', args);
   ids.forEach((id) => checkId(id.toString('latin1'), false));
   const found: (readonly [Buffer, Reply])[] = [];
@@ -121,7 +121,7 @@ function* read(args: readonly Buffer[], { quota }: CourseContext): Course {
     const id = arg(ids, i);
     const stream = yield* Stream.open(key);
     const after = yield* startOf(stream, id);
-    const available = after < MAX_ID ? stream.length - (yield* stream.placeOf(after + 1n)) : 0;
+    const available = after < MAX_ID ? stream.length - (yield* stream.rankOf(after + 1n)) : 0;
     if (available === 0) continue;
     const entries = yield* stream.range(after + 1n, MAX_ID, quota.grant(Math.min(count, available)));
     found.push([key, yield* mapPaced(entries, entryReply)]);
@@ -137,7 +137,7 @@ interface ReadStream {
 /** All of them, before anything is handed out. A key may be named twice. */
 function* openAll(
   { keys, ids, group: names }: Reading,
-  context: CourseContext,
+  context: HandlerContext,
 ): Steps<ReadonlyMap<string, ReadStream>> {
   const name = names?.[0] ?? Buffer.alloc(0);
   const all = new Map<string, ReadStream>();
@@ -155,7 +155,7 @@ function* openAll(
   return all;
 }
 
-function* readOfGroup(args: readonly Buffer[], context: CourseContext): Course {
+function* readOfGroup(args: readonly Buffer[], context: HandlerContext): CommandHandler {
   const reading = readingIn('xreadgroup', args);
   const consumerName = reading.group?.[1] ?? Buffer.alloc(0);
   const all = yield* openAll(reading, context);
@@ -186,7 +186,7 @@ function* readOfGroup(args: readonly Buffer[], context: CourseContext): Course {
   return told(found);
 }
 
-interface Delivery extends Pick<CourseContext, 'quota'> {
+interface Delivery extends Pick<HandlerContext, 'quota'> {
   readonly consumer: Consumer;
   readonly nowMs: number;
   /** Both are upper bounds: the consumer gets the rest with its next read. */
@@ -201,7 +201,7 @@ function* deliverNew(
   isSettled: boolean,
 ): Steps<Reply[]> {
   if (group.lastId >= stream.lastId) return [];
-  const first = yield* stream.placeOf(group.lastId + 1n);
+  const first = yield* stream.rankOf(group.lastId + 1n);
   const entries = yield* stream.entriesAt(first, quota.grant(Math.min(count, stream.length - first)), maxBytes);
   const firstId = yield* stream.firstId();
   for (const { id } of entries) {
@@ -267,22 +267,22 @@ async function withIds({ requests }: RedisClient, args: readonly Buffer[], readi
   return words;
 }
 
-function readCommand(row: CourseRow): Command {
-  const command: Command = courseCommand('stream', {
+function readCommand(row: HandlerRow): Command {
+  const command: Command = handlerCommand('stream', {
     ...row,
     keys: NO_KEYS,
     findKeys: placesOfKeys,
-    goesAlone: true,
+    isBarrier: true,
     delivers: 'upToCount',
     run: async (client, args) => {
       const reading = readingIn(command.name, args);
       const { waitMs, keys, group } = reading;
       const withoutBlock = (all: readonly Buffer[]): readonly Buffer[] =>
         all.filter((_, i) => !reading.blockAt.includes(i));
-      if (waitMs === undefined || client.isExecuting) return runCourse(client, command, withoutBlock(args));
+      if (waitMs === undefined || client.isExecuting) return runHandler(client, command, withoutBlock(args));
       const words = await withIds(client, args, reading);
-      const attempt = (): Promise<Reply> => runCourse(client, command, withoutBlock(words));
-      const take = (): Promise<Reply> => runCourse(client, command, words);
+      const attempt = (): Promise<Reply> => runHandler(client, command, withoutBlock(words));
+      const take = (): Promise<Reply> => runHandler(client, command, words);
       // Consumers of a group share the entries, all others get each.
       const kind = group && `group ${group[0].toString('latin1')}`;
       const ofGroup = kind === undefined ? {} : ({ kind, needsKeys: true } as const);
@@ -298,12 +298,12 @@ export const READ_COMMANDS: readonly Command[] = [
     usage: '[COUNT count] [BLOCK milliseconds] STREAMS key [key ...] id [id ...]',
     summary:
       'What streams have behind the entries with those names; $: behind the last one; +: the last one. BLOCK waits for it',
-    course: read,
+    handler: read,
   }),
   readCommand({
     ...{ name: 'xreadgroup', arity: -7, flags: ['write', 'blocking', 'movablekeys'], since: '5.0.0' },
     usage: 'GROUP group consumer [COUNT count] [BLOCK milliseconds] [NOACK] STREAMS key [key ...] id [id ...]',
     summary: 'Hands a consumer of a group what none of them has got (>), or once more what is pending for him',
-    course: readOfGroup,
+    handler: readOfGroup,
   }),
 ];

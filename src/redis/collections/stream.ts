@@ -12,9 +12,9 @@ import { ByteReader } from '../../base/byte-reader.js';
 import { ByteWriter } from '../../base/byte-writer.js';
 import { bytesEqual, ByteSlab, EMPTY_BYTES, toLatin1 } from '../../base/bytes.js';
 import { type CollectionDraft, openCollection, type Order, type Steps } from './collection-draft.js';
-import { Ordered, ROOT_NAME } from '../../order/ordered.js';
+import { CountedBTree, ROOT_NAME } from '../../order/ordered.js';
 import { announce, mapPaced } from '../pacing.js';
-import type { CourseContext } from '../plan.js';
+import type { HandlerContext } from '../plan.js';
 import { Group } from './stream-group.js';
 import { idBytes, idIn, MAX_ID } from './stream-id.js';
 
@@ -67,7 +67,7 @@ export class Stream {
   }
 
   /** @param forms what may be written; a command that only reads leaves it out */
-  static *open(key: Uint8Array, forms?: Pick<CourseContext, 'indexesGroups'>): Steps<Stream> {
+  static *open(key: Uint8Array, forms?: Pick<HandlerContext, 'indexesGroups'>): Steps<Stream> {
     const stream = yield* openCollection(key, 'stream', Stream.read);
     stream.indexesGroups = forms?.indexesGroups === true;
     return stream;
@@ -75,7 +75,7 @@ export class Stream {
 
   private static *read(this: void, draft: CollectionDraft): Steps<Stream> {
     yield* draft.read([STATE, GROUPS, toLatin1(ROOT_NAME)]);
-    const stream = new Stream(draft, yield* Ordered.open(draft, { isSorted: true, keyBytes: ID_BYTES }));
+    const stream = new Stream(draft, yield* CountedBTree.open(draft, { isSorted: true, keyBytes: ID_BYTES }));
     const state = yield* draft.get(STATE);
     if (state === undefined) return stream;
     stream.isThere = true;
@@ -109,8 +109,8 @@ export class Stream {
 
   /** Those with a name from `from` to `to`, both included; in reverse the last ones, and the last first. */
   *range(from: bigint, to: bigint, count = Infinity, isReversed = false): Steps<Entry[]> {
-    const first = yield* this.placeOf(from);
-    const end = to >= MAX_ID ? this.length : yield* this.placeOf(to + 1n);
+    const first = yield* this.rankOf(from);
+    const end = to >= MAX_ID ? this.length : yield* this.rankOf(to + 1n);
     const [begin, behind] = isReversed ? [Math.max(first, end - count), end] : [first, Math.min(end, first + count)];
     yield* announce(behind - begin);
     const entries = yield* mapPaced(yield* this.order.slice(begin, behind), entryIn);
@@ -135,14 +135,14 @@ export class Stream {
 
   /** Returns undefined if there is no such entry. */
   *find(id: bigint): Steps<Entry | undefined> {
-    const place = yield* this.placeOf(id);
+    const place = yield* this.rankOf(id);
     const [element] = yield* this.order.slice(place, place + 1);
     return element !== undefined && idIn(element) === id ? entryIn(element) : undefined;
   }
 
   /** How many have a lower name. */
-  placeOf(id: bigint): Steps<number> {
-    return this.order.placeOf(idBytes(id));
+  rankOf(id: bigint): Steps<number> {
+    return this.order.rankOf(idBytes(id));
   }
 
   removeFirst(count: number): Steps<number> {
@@ -151,7 +151,7 @@ export class Stream {
 
   /** False: there was none. */
   *remove(id: bigint): Steps<boolean> {
-    const place = yield* this.placeOf(id);
+    const place = yield* this.rankOf(id);
     const [found] = yield* this.order.slice(place, place + 1);
     if (found === undefined || idIn(found) !== id) return false;
     yield* this.order.remove(place, place + 1);

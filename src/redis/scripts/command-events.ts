@@ -8,7 +8,7 @@ import { keysAmong } from '../keys-among.js';
 import { isList, type Reply } from '../replies.js';
 
 /** A command, and the keys as they are around it. */
-export interface Deed {
+export interface CommandContext {
   readonly command: Command;
   /** Without its name, with keys as the store has them. */
   readonly args: readonly Buffer[];
@@ -20,10 +20,10 @@ export interface Deed {
 }
 
 /** Is called before the command, and what it returns after it. */
-type Witness = (deed: Deed, keys: readonly Buffer[]) => (reply: Reply) => readonly KeyEvent[];
+type Witness = (deed: CommandContext, keys: readonly Buffer[]) => (reply: Reply) => readonly KeyEvent[];
 
 const event = (of: EventClass, name: string, key: Buffer | undefined): KeyEvent[] => (key ? [{ of, name, key }] : []);
-const ifGone = ({ isThere }: Deed, key: Buffer | undefined): KeyEvent[] =>
+const ifGone = ({ isThere }: CommandContext, key: Buffer | undefined): KeyEvent[] =>
   key === undefined || isThere(key) ? [] : event('g', 'del', key);
 
 /** Changes one of its keys, which ends with its last element. @param name left out: that of the command */
@@ -33,8 +33,8 @@ const changes =
   () => {
     const key = keys.find(deed.isWritten);
     if (key === undefined) return [];
-    const told = typeof name === 'function' ? name(deed.args) : (name ?? deed.command.name);
-    return [...event(of, told, key), ...ifGone(deed, key)];
+    const encodedReply = typeof name === 'function' ? name(deed.args) : (name ?? deed.command.name);
+    return [...event(of, encodedReply, key), ...ifGone(deed, key)];
   };
 
 /** As `changes`, of one that is told although it has found nothing to change. */
@@ -88,7 +88,7 @@ const addEntry: Witness = ({ read }, keys) => {
 
 /** Of streams, where it answers 0 for nothing. */
 const counts =
-  (name: (deed: Deed) => string): Witness =>
+  (name: (deed: CommandContext) => string): Witness =>
   (deed, [key]) =>
   (reply) =>
     reply === 0 ? [] : event('t', name(deed), key);
@@ -173,7 +173,7 @@ export const WITNESSES: ReadonlyMap<string, Witness> = new Map(
 );
 
 /** To be called before the command. What it returns tells the events by the reply; undefined: the command has none. */
-export function witness(deed: Deed): ReturnType<Witness> | undefined {
+export function witness(deed: CommandContext): ReturnType<Witness> | undefined {
   const { command, args } = deed;
   return WITNESSES.get(command.name)?.(deed, command.keysOf?.(args) ?? keysAmong(command, args));
 }

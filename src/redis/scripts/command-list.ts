@@ -10,7 +10,7 @@ import { stampIn, STATE_NAME } from '../collections/stream.js';
 import { writtenInPieces } from '../large-replies.js';
 import type { Paced } from '../pacing.js';
 import { type Protocol, type Reply, replyBytes, type ReplySink, writeReply } from '../replies.js';
-import { commandInTurns, commandWithin, type CommandsWithin, readWithin } from './commands-within.js';
+import { commandTimeSliced, commandWithin, type CommandsWithin, readWithin } from './commands-within.js';
 import { type CommandList, encodeReplies, listedScriptIn, type WatchedKey } from './program.js';
 
 /** What an answer takes beside its replies, at most. */
@@ -24,7 +24,7 @@ export interface ListWithin extends CommandsWithin {
 
 export function runCommands(within: ListWithin, list: CommandList, watch?: KeyWatch): ScriptAnswer {
   try {
-    if (isOutdated(within, list, watch)) return { told: encodeReplies('changed'), isStopped: false };
+    if (isOutdated(within, list, watch)) return { encodedReply: encodeReplies('changed'), isStopped: false };
     let left: number = LIMITS.maxTransactionBytes;
     const replies: Uint8Array[] = [];
     for (const words of list.commands) {
@@ -41,13 +41,13 @@ export function runCommands(within: ListWithin, list: CommandList, watch?: KeyWa
 }
 
 /** The same in time slices. The replies of consumer commands are bounded by the delivery quota instead. */
-export function* runCommandsInTurns(within: ListWithin, list: CommandList, watch?: KeyWatch): Paced<ScriptAnswer> {
+export function* runCommandsTimeSliced(within: ListWithin, list: CommandList, watch?: KeyWatch): Paced<ScriptAnswer> {
   try {
-    if (isOutdated(within, list, watch)) return { told: encodeReplies('changed'), isStopped: false };
+    if (isOutdated(within, list, watch)) return { encodedReply: encodeReplies('changed'), isStopped: false };
     let bytes = 0;
     const replies: Uint8Array[] = [];
     for (const words of list.commands) {
-      const reply = scriptReply(within, words) ?? (yield* commandInTurns(within, buffersOf(words)));
+      const reply = scriptReply(within, words) ?? (yield* commandTimeSliced(within, buffersOf(words)));
       bytes += replyBytes(reply);
       if (bytes > LIMITS.maxTransactionBytes + within.quota.bytes) return tooLarge();
       replies.push(written(yield* writtenInPieces(reply, list.protocol), list.protocol));
@@ -69,14 +69,14 @@ function scriptReply({ runScript }: ListWithin, words: readonly Uint8Array[]): R
 const buffersOf = (words: readonly Uint8Array[]): Buffer[] => words.map((word) => Buffer.from(word));
 
 function isOutdated(within: CommandsWithin, { watched, yields = [] }: CommandList, watch?: KeyWatch): boolean {
-  return !watched.every((seen) => isUnchanged(within, seen)) || isSpokenFor(within, yields, watch);
+  return !watched.every((seen) => isUnchanged(within, seen)) || isReservedForWaiters(within, yields, watch);
 }
 
 function isUnchanged({ draft }: CommandsWithin, watched: WatchedKey): boolean {
   if (watched.stamp === undefined) return draft.isUnchanged(watched);
   const { key } = watched;
-  const found = draft.carryOut({ type: 'inspect', key });
-  const state = draft.carryOut({ type: 'get', key, hash: { type: 'fields', names: [STATE_NAME], of: 'stream' } });
+  const found = draft.execute({ type: 'inspect', key });
+  const state = draft.execute({ type: 'get', key, hash: { type: 'fields', names: [STATE_NAME], of: 'stream' } });
   if (found.type !== 'inspect' || state.type !== 'get') return false;
   const stamp = stampIn(valuesIn(state.value, 1)[0]);
   return stamp !== undefined && bytesEqual(stamp, watched.stamp) && found.expiresAtMs === watched.expiresAtMs;
@@ -84,12 +84,16 @@ function isUnchanged({ draft }: CommandsWithin, watched: WatchedKey): boolean {
 
 /** @param maxBytes what the link to the asking node carries */
 function answerOf(replies: readonly Uint8Array[], maxBytes: number): ScriptAnswer {
-  const told = encodeReplies(replies);
-  return told.length > maxBytes ? tooLarge() : { told, isStopped: false };
+  const encodedReply = encodeReplies(replies);
+  return encodedReply.length > maxBytes ? tooLarge() : { encodedReply, isStopped: false };
 }
 
 /** Whether the first of those keys that has elements has none beyond one for each client who waits for it. */
-function isSpokenFor(within: CommandsWithin, keys: readonly Uint8Array[], watch: KeyWatch | undefined): boolean {
+function isReservedForWaiters(
+  within: CommandsWithin,
+  keys: readonly Uint8Array[],
+  watch: KeyWatch | undefined,
+): boolean {
   if (watch === undefined || keys.every((key) => watch.takersOf(key) === 0)) return false;
   for (const key of keys) {
     const args = [Buffer.from(key)];
@@ -100,7 +104,7 @@ function isSpokenFor(within: CommandsWithin, keys: readonly Uint8Array[], watch:
 }
 
 function tooLarge(): ScriptAnswer {
-  return { told: encodeReplies('tooLarge'), isStopped: true };
+  return { encodedReply: encodeReplies('tooLarge'), isStopped: true };
 }
 
 function written(reply: Reply, protocol: Protocol): Uint8Array {

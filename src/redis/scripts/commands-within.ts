@@ -3,7 +3,7 @@ import { EMPTY_BYTES } from '../../base/bytes.js';
 import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import { namesOf } from '../../store/commands/change-hash.js';
-import type { DraftStore } from '../../store/draft-store.js';
+import type { TransactionOverlay } from '../../store/draft-store.js';
 import { mayUseKey } from '../../cluster/users.js';
 import { nameOf } from '../../store/databases.js';
 import type { BuiltKeys } from '../../store/scripts.js';
@@ -17,14 +17,21 @@ import {
   requestBytes,
 } from '../../store/requests.js';
 import { eventsOf } from '../../store/watch/key-events.js';
-import { whyAbsent } from '../absent-commands.js';
+import { unsupportedReason } from '../absent-commands.js';
 import { arg, type Command, CommandError, waysTogether } from '../command.js';
 import { databaseNumber, NOT_YET } from '../database-number.js';
 import type { DeliveryQuota } from '../delivery-quota.js';
 import { inDatabase } from '../keys-among.js';
 import { failureReply } from '../outcomes.js';
 import type { Paced } from '../pacing.js';
-import { type Course, type CourseContext, goThrough, goThroughPaced, type Plan, tellReplies } from '../plan.js';
+import {
+  type CommandHandler,
+  type HandlerContext,
+  driveHandler,
+  driveHandlerPaced,
+  type Plan,
+  toReplies,
+} from '../plan.js';
 import { OK, type Reply, replyBytes } from '../replies.js';
 import { mayCreateKeys } from '../unstorable-keys.js';
 import { witness } from './command-events.js';
@@ -41,12 +48,12 @@ interface WiderScope extends Pick<ScriptScope, 'isCluster' | 'prefixes'> {
   readonly lists: () => KeyLists;
 }
 
-export interface CommandsWithin extends CourseContext {
+export interface CommandsWithin extends HandlerContext {
   readonly quota: DeliveryQuota;
   readonly onWrite: OnWrite;
   /** By their names in lower case. */
   readonly table: ReadonlyMap<string, Command>;
-  readonly draft: DraftStore;
+  readonly draft: TransactionOverlay;
   /** Those that may be used, as the store knows them. */
   readonly keys: Set<string>;
   /** Of a script that may use others. */
@@ -79,9 +86,9 @@ export function commandWithin(within: CommandsWithin, all: readonly Buffer[]): R
     if (plain !== undefined) return plain;
     if (name === 'publish' || name === 'spublish') return publish(within, name, words);
     const args = inDatabase(within.scope?.database ?? 0, command, words);
-    if (command.plan !== undefined) return carryOut(within, command.plan(args));
-    if (command.course !== undefined)
-      return delivered(within, command, follow(within, command, args, command.course(args, within)));
+    if (command.plan !== undefined) return execute(within, command.plan(args));
+    if (command.handler !== undefined)
+      return delivered(within, command, follow(within, command, args, command.handler(args, within)));
     if (name === 'keys' && within.scope !== undefined) {
       const asked = { database: within.scope.database, pattern: arg(words, 0) };
       return within.scope.lists().find(asked, (names) => within.onBytes?.(0, names));
@@ -94,13 +101,13 @@ export function commandWithin(within: CommandsWithin, all: readonly Buffer[]): R
 }
 
 /** The same, with the pauses that its course makes. */
-export function* commandInTurns(within: CommandsWithin, all: readonly Buffer[]): Paced<Reply> {
+export function* commandTimeSliced(within: CommandsWithin, all: readonly Buffer[]): Paced<Reply> {
   try {
     const command = commandOf(within, all);
-    if (command.plan !== undefined || command.course === undefined) return commandWithin(within, all);
+    if (command.plan !== undefined || command.handler === undefined) return commandWithin(within, all);
     const args = inDatabase(within.scope?.database ?? 0, command, all.slice(1));
-    const { carryOut: ask, onReply } = witnessed(within, command, args);
-    return delivered(within, command, onReply(yield* goThroughPaced(command.course(args, within), ask)));
+    const { execute: ask, onReply } = witnessed(within, command, args);
+    return delivered(within, command, onReply(yield* driveHandlerPaced(command.handler(args, within), ask)));
   } catch (error) {
     return failed(within, error);
   }
@@ -117,9 +124,9 @@ function commandOf({ table, isReadOnly, onWrite }: CommandsWithin, all: readonly
   const name = textOf(all[0] ?? EMPTY_BYTES).toLowerCase();
   const command = table.get(name);
   if (command === undefined) {
-    const reason = whyAbsent(name);
-    const told = reason === undefined ? '' : `: ${name.toUpperCase()}; ${reason}`;
-    throw new CommandError(`ERR Unknown Redis command called from script${told}`);
+    const reason = unsupportedReason(name);
+    const encodedReply = reason === undefined ? '' : `: ${name.toUpperCase()}; ${reason}`;
+    throw new CommandError(`ERR Unknown Redis command called from script${encodedReply}`);
   }
   const { arity } = command;
   if (arity > 0 ? all.length !== arity : all.length < -arity) {
@@ -147,32 +154,32 @@ function publish({ published, isReadOnly }: CommandsWithin, name: string, args: 
   return 0;
 }
 
-function carryOut(within: CommandsWithin, plan: Plan): Reply {
+function execute(within: CommandsWithin, plan: Plan): Reply {
   for (const { key } of plan.requests) requireUsable(within, key);
   for (const { key } of plan.atOnce?.unchanged ?? []) if (isThere(within, key)) plan.atOnce?.otherwise();
   const most = LIMITS.maxScriptMemoryBytes;
   let bytes = 0;
   const replies = plan.requests.map((request) => {
-    const reply = carryOutOne(within, request);
+    const reply = executeOne(within, request);
     within.events?.push(...eventsOf(request, reply, within.nowMs));
     if (reply.type === 'get') bytes += reply.value?.length ?? 0;
     // One value may be named many times.
     if (bytes > most) throw new DcacheError('VALUE_TOO_LARGE', `the values have more than ${most} bytes`);
     return reply;
   });
-  return tellReplies(plan, replies);
+  return toReplies(plan, replies);
 }
 
-function follow(within: CommandsWithin, command: Command, args: readonly Buffer[], course: Course): Reply {
+function follow(within: CommandsWithin, command: Command, args: readonly Buffer[], handler: CommandHandler): Reply {
   const { events, onPause } = within;
-  if (events === undefined) return goThrough(course, (request) => askDeclared(within, request, command), onPause);
-  const { carryOut: ask, onReply } = witnessed(within, command, args);
-  return onReply(goThrough(course, ask, onPause));
+  if (events === undefined) return driveHandler(handler, (request) => askDeclared(within, request, command), onPause);
+  const { execute: ask, onReply } = witnessed(within, command, args);
+  return onReply(driveHandler(handler, ask, onPause));
 }
 
 /** The way of a course to its keys, on which is noted what happens to them. */
 interface Witnessed {
-  readonly carryOut: (request: KeyRequest) => KeyReply;
+  readonly execute: (request: KeyRequest) => KeyReply;
   readonly onReply: (reply: Reply) => Reply;
 }
 
@@ -189,7 +196,7 @@ function witnessed(within: CommandsWithin, command: Command, args: readonly Buff
       read: (name, ...words) => readWithin(within, name, words),
     });
   return {
-    carryOut(request) {
+    execute(request) {
       if (isWrite(request)) written.add(textOf(request.key));
       return askDeclared(within, request, command);
     },
@@ -205,11 +212,11 @@ function witnessed(within: CommandsWithin, command: Command, args: readonly Buff
  * @param args with keys as the store has them
  */
 export function readWithin(within: CommandsWithin, name: string, args: readonly Buffer[]): Reply | undefined {
-  const { plan, course } = within.table.get(name) ?? {};
+  const { plan, handler } = within.table.get(name) ?? {};
   try {
     return plan
-      ? carryOut(within, plan(args))
-      : course && goThrough(course(args, within), (part) => askDeclared(within, part));
+      ? execute(within, plan(args))
+      : handler && driveHandler(handler(args, within), (part) => askDeclared(within, part));
   } catch (error) {
     if (error instanceof CommandError || error instanceof DcacheError) return undefined;
     throw error;
@@ -219,13 +226,13 @@ export function readWithin(within: CommandsWithin, name: string, args: readonly 
 function askDeclared(within: CommandsWithin, request: KeyRequest, command?: Command): KeyReply {
   if (command !== undefined && !isStorableKey(request.key) && mayCreateKeys(command)) checkKey(request.key);
   requireUsable(within, request.key);
-  return carryOutOne(within, request);
+  return executeOne(within, request);
 }
 
-function carryOutOne({ draft, onBytes, refusesLarge }: CommandsWithin, request: KeyRequest): KeyReply {
+function executeOne({ draft, onBytes, refusesLarge }: CommandsWithin, request: KeyRequest): KeyReply {
   // A script would keep the half of the command that came before: it is refused as a whole, at its end.
   if (request.type === 'change-hash' && refusesLarge) checkChange(request);
-  const reply = draft.carryOut(request);
+  const reply = draft.execute(request);
   onBytes?.(handledBytes(draft, request, reply), fieldsHandled(request, reply));
   return reply;
 }
@@ -245,18 +252,18 @@ function fieldsHandled(request: KeyRequest, reply: KeyReply): number {
   return request.hash.type === 'fields' ? request.hash.names.length : (reply.value?.length ?? 0) / USUAL_FIELD_BYTES;
 }
 
-function handledBytes(draft: DraftStore, request: KeyRequest, reply: KeyReply): number {
+function handledBytes(draft: TransactionOverlay, request: KeyRequest, reply: KeyReply): number {
   if (request.type === 'change-hash') return requestBytes(request);
   if (reply.type === 'append' || reply.type === 'overwrite') return reply.valueBytes;
   if (request.type !== 'get' || reply.type !== 'get') return 0;
   if (request.range === undefined) return reply.value?.length ?? 0;
   // For a part of a value all of it is looked at.
-  const whole = draft.carryOut({ type: 'inspect', key: request.key });
+  const whole = draft.execute({ type: 'inspect', key: request.key });
   return whole.type === 'inspect' ? whole.valueBytes : 0;
 }
 
 function isThere({ draft }: CommandsWithin, key: Uint8Array): boolean {
-  const found = draft.carryOut({ type: 'inspect', key });
+  const found = draft.execute({ type: 'inspect', key });
   return found.type === 'inspect' && found.found;
 }
 

@@ -6,7 +6,7 @@ import { fromLatin1, toHex } from '../../base/bytes.js';
 import { LIMITS } from '../../base/limits.js';
 import { mayUseKey } from '../../cluster/users.js';
 import { databaseOf, nameOf } from '../../store/databases.js';
-import type { DraftStore } from '../../store/draft-store.js';
+import type { TransactionOverlay } from '../../store/draft-store.js';
 import { CommandError } from '../command.js';
 import { literalPrefix, matchesGlob } from '../glob.js';
 import { type KeyList, type ScriptScope, textOf } from './program.js';
@@ -23,18 +23,18 @@ const titleOf = ({ database, pattern }: WantedList): string => `${database}:${to
 /** Those of one run of a script. */
 export class KeyLists {
   private readonly scope: ScriptScope;
-  private readonly draft: DraftStore;
+  private readonly draft: TransactionOverlay;
   private readonly lists: ReadonlyMap<string, KeyList>;
   private readonly wanted = new Set<string>();
 
-  constructor(scope: ScriptScope, draft: DraftStore) {
+  constructor(scope: ScriptScope, draft: TransactionOverlay) {
     this.scope = scope;
     this.draft = draft;
     this.lists = new Map(scope.lists?.map((list) => [titleOf(list), list]));
   }
 
   /** What is told in place of the script's reply; undefined: it has had all that it asked for. */
-  get told(): Uint8Array | undefined {
+  get encodedReply(): Uint8Array | undefined {
     return this.wanted.size === 0 ? undefined : fromLatin1(`${WANTED} ${[...this.wanted].join(' ')}\r\n`);
   }
 
@@ -60,9 +60,10 @@ export class KeyLists {
 }
 
 /** Undefined: it is the script's reply. */
-export function wantedLists(told: Uint8Array): readonly WantedList[] | undefined {
-  if (told[0] !== WANTED.charCodeAt(0) || textOf(told.subarray(0, WANTED.length)) !== WANTED) return undefined;
-  const titles = textOf(told.subarray(WANTED.length)).matchAll(/ (\d|1[0-5]):([\da-f]*)/g);
+export function wantedLists(encodedReply: Uint8Array): readonly WantedList[] | undefined {
+  if (encodedReply[0] !== WANTED.charCodeAt(0) || textOf(encodedReply.subarray(0, WANTED.length)) !== WANTED)
+    return undefined;
+  const titles = textOf(encodedReply.subarray(WANTED.length)).matchAll(/ (\d|1[0-5]):([\da-f]*)/g);
   return Array.from(titles, ([, database, hex = '']) => ({
     database: Number(database),
     pattern: Buffer.from(hex, 'hex'),

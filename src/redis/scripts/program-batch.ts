@@ -48,18 +48,18 @@ export function decodeBatch(bytes: Uint8Array): readonly BatchedProgram[] | unde
   return programs;
 }
 
-export function encodeAllTold(all: readonly Uint8Array[]): Uint8Array {
+export function encodeBatchResults(all: readonly Uint8Array[]): Uint8Array {
   const writer = new ByteWriter(Buffer.allocUnsafe(all.reduce((sum, { length }) => sum + length + 8, 1))).uint8(
     TOLD_SIGN,
   );
-  for (const told of all) writer.lengthAndBytes(told);
+  for (const encodedReply of all) writer.lengthAndBytes(encodedReply);
   return writer.written();
 }
 
 /** What each has told; undefined: nothing is done. Views. */
-export function decodeAllTold(told: Uint8Array): readonly Uint8Array[] | undefined {
-  if (told[0] !== TOLD_SIGN) return undefined;
-  const reader = new ByteReader(told.subarray(1));
+export function decodeBatchResults(encodedReply: Uint8Array): readonly Uint8Array[] | undefined {
+  if (encodedReply[0] !== TOLD_SIGN) return undefined;
+  const reader = new ByteReader(encodedReply.subarray(1));
   const all: Uint8Array[] = [];
   while (reader.remaining > 0) all.push(reader.lengthAndBytes());
   return all;

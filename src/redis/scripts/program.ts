@@ -206,9 +206,11 @@ export const TOO_MUCH_AT_ONCE = fromLatin1(
 const OUTCOME = { tooLarge: 0, done: 1, changed: 2, limitUnused: 4 } as const;
 
 /** Whether a script or a list of commands was stopped for its size, so that another way to run it may succeed. */
-export function isTooMuch(told: Uint8Array): boolean {
+export function isTooMuch(encodedReply: Uint8Array): boolean {
   // The result of a script that has published begins with the same byte (published.ts), but is longer.
-  return (told.length === 1 && told[0] === OUTCOME.tooLarge) || bytesEqual(told, TOO_MUCH_AT_ONCE);
+  return (
+    (encodedReply.length === 1 && encodedReply[0] === OUTCOME.tooLarge) || bytesEqual(encodedReply, TOO_MUCH_AT_ONCE)
+  );
 }
 
 /** Precedes a program that has a delivery limit, behind the sign of a long script if there is one. From cluster version 7 on. */
@@ -231,8 +233,8 @@ export function encodeLimitUnused(largestDelivery: number): Uint8Array {
 }
 
 /** The inverse of `encodeLimitUnused`; undefined for any other result. */
-export function largestDeliveryIn(told: Uint8Array): number | undefined {
-  return told[0] === OUTCOME.limitUnused ? new ByteReader(told.subarray(1)).varint() : undefined;
+export function largestDeliveryIn(encodedReply: Uint8Array): number | undefined {
+  return encodedReply[0] === OUTCOME.limitUnused ? new ByteReader(encodedReply.subarray(1)).varint() : undefined;
 }
 
 /** @param replies as they are written to the client; else why nothing is done */
@@ -247,12 +249,12 @@ export function encodeReplies(replies: readonly Uint8Array[] | 'changed' | 'tooL
 /** `refused`: the error in place of all replies, as it is written to the client. */
 export type CommandReplies = readonly Uint8Array[] | 'changed' | 'tooLarge' | { readonly refused: Uint8Array };
 
-export function decodeReplies(told: Uint8Array): CommandReplies {
-  const [outcome] = told;
-  if (isTooMuch(told)) return 'tooLarge';
+export function decodeReplies(encodedReply: Uint8Array): CommandReplies {
+  const [outcome] = encodedReply;
+  if (isTooMuch(encodedReply)) return 'tooLarge';
   if (outcome === OUTCOME.changed) return 'changed';
-  if (outcome !== OUTCOME.done) return { refused: told };
-  return listIn(new ByteReader(told.subarray(1)), bytesIn);
+  if (outcome !== OUTCOME.done) return { refused: encodedReply };
+  return listIn(new ByteReader(encodedReply.subarray(1)), bytesIn);
 }
 
 /** Bytes as strings of Lua: as toLatin1 (base/bytes.ts), faster for long ones. */

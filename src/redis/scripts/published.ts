@@ -27,13 +27,13 @@ export function withMessages(reply: Uint8Array, messages: readonly PublishedMess
   return writer.raw(reply).finish();
 }
 
-/** Views of `told`. @throws MalformedBytes */
-export function messagesIn(told: Uint8Array): {
+/** Views of `encodedReply`. @throws MalformedBytes */
+export function messagesIn(encodedReply: Uint8Array): {
   readonly reply: Uint8Array;
   readonly messages: readonly PublishedMessage[];
 } {
-  if (told[0] !== MESSAGES_SIGN) return { reply: told, messages: [] };
-  const reader = new ByteReader(told.subarray(1));
+  if (encodedReply[0] !== MESSAGES_SIGN) return { reply: encodedReply, messages: [] };
+  const reader = new ByteReader(encodedReply.subarray(1));
   const messages: PublishedMessage[] = [];
   for (let left = reader.varint(); left > 0; left--) {
     messages.push({

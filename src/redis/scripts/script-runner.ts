@@ -9,7 +9,7 @@ import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import { errorFields } from '../../base/log.js';
 import { CONSUMERS_CLUSTER_VERSION, FIRST_CLUSTER_VERSION } from '../../cluster/cluster-version.js';
-import { DraftStore, type ReadKey } from '../../store/draft-store.js';
+import { TransactionOverlay, type ReadKey } from '../../store/draft-store.js';
 import { nameOf } from '../../store/databases.js';
 import { type KeyEvent, type KeyRequest, requestBytes, type Script, type SeenKey } from '../../store/requests.js';
 import {
@@ -26,12 +26,12 @@ import { Interpreter } from '../../lua/interpreter.js';
 import { type Bounds, Stopped } from '../../lua/machine.js';
 import { CompileError } from '../../lua/syntax.js';
 import { LuaError, type LuaFunction, LuaTable, type Value } from '../../lua/values.js';
-import { type Command, CommandError, goesOneByOne, runsInTurns } from '../command.js';
+import { type Command, CommandError, usesScatterGather, isTimeSliced } from '../command.js';
 import { PAGE_BYTES } from '../../order/ordered.js';
 import { DeliveryQuota, DeliveryTooLarge } from '../delivery-quota.js';
 import { ITEMS_A_PIECE } from '../pacing.js';
 import { isLarge, type Reply } from '../replies.js';
-import { commandInTurns, commandWithin, type CommandsWithin } from './commands-within.js';
+import { commandTimeSliced, commandWithin, type CommandsWithin } from './commands-within.js';
 import { CompiledScripts, digestOf } from './compiled-scripts.js';
 import { KeyLists } from './key-lists.js';
 import { AnswerTooLong, errorText, luaReply } from './lua-replies.js';
@@ -45,9 +45,9 @@ import {
   TOO_MUCH_AT_ONCE,
 } from './program.js';
 import { MemoryClaim } from './memory-claim.js';
-import { type BatchedProgram, decodeBatch, encodeAllTold } from './program-batch.js';
+import { type BatchedProgram, decodeBatch, encodeBatchResults } from './program-batch.js';
 import { type PublishedMessage, withMessages } from './published.js';
-import { type ListWithin, runCommandsInTurns, runCommands } from './command-list.js';
+import { type ListWithin, runCommandsTimeSliced, runCommands } from './command-list.js';
 import { REDIS_CONSTANTS, redisLibrary, type ScriptHost, type ScriptLog } from './redis-library.js';
 
 /** That commands handle in the time of a step of the machine. */
@@ -71,7 +71,7 @@ const DELIVERY_COPIES = 4;
 const STEPS_A_TURN = 100_000;
 const KEYS_A_TURN = 4_096;
 
-const TOO_MUCH: ScriptAnswer = { told: TOO_MUCH_AT_ONCE, isStopped: true };
+const TOO_MUCH: ScriptAnswer = { encodedReply: TOO_MUCH_AT_ONCE, isStopped: true };
 
 export class ScriptRunner implements ScriptEngine {
   /** Who wants to hear of keys at this node. */
@@ -87,7 +87,7 @@ export class ScriptRunner implements ScriptEngine {
   private readonly log: ScriptLog;
   private readonly bounds: Bounds;
   private readonly interpreter = new Interpreter(randomInt(2 ** 32));
-  private readonly draft = new DraftStore();
+  private readonly draft = new TransactionOverlay();
   private nowMs = 0;
   /** It is there for one script, which runs in turns. */
   private isLong = false;
@@ -134,15 +134,15 @@ export class ScriptRunner implements ScriptEngine {
 
   /** What a script has made of lists of keys that were not there does not count. */
   private unlessWanting(answer: ScriptAnswer): ScriptAnswer {
-    const told = this.lists?.told;
+    const encodedReply = this.lists?.encodedReply;
     this.lists = undefined;
-    return told === undefined ? answer : { told, isStopped: true };
+    return encodedReply === undefined ? answer : { encodedReply, isStopped: true };
   }
 
   private endRequest(answer: ScriptAnswer): ScriptAnswer {
     const { limit, isReached, largest } = this.quota;
     // A delivery limit that cut nothing short cannot have helped: the sender is told which one might.
-    if (limit !== Infinity && !isReached) return { told: encodeLimitUnused(largest), isStopped: true };
+    if (limit !== Infinity && !isReached) return { encodedReply: encodeLimitUnused(largest), isStopped: true };
     return this.claim.mayUseReserve && this.knowsConsumerForms ? { ...answer, mayUseReserve: true } : answer;
   }
 
@@ -205,7 +205,7 @@ export class ScriptRunner implements ScriptEngine {
     const turns = (function* (): Generator<undefined, ScriptAnswer> {
       const answer = own.unlessWanting(own.endRequest(yield* own.inTurns(script, requests)));
       if (answer.isStopped) return answer;
-      effects = { requests: yield* draft.changesInTurns(KEYS_A_TURN), unchanged: draft.dependedOn };
+      effects = { requests: yield* draft.changesTimeSliced(KEYS_A_TURN), unchanged: draft.dependedOn };
       if (fitsAnEntry(effects)) return answer;
       return own.quota.largest > 1 ? TOO_MUCH : stopped('the script changes too many keys');
     })();
@@ -230,12 +230,12 @@ export class ScriptRunner implements ScriptEngine {
       const decoded = decodeProgram(this.beginRequest(program.subarray(1)));
       if ('commands' in decoded) {
         this.left = { steps: this.bounds.steps, bytes: LIMITS.maxValueBytes };
-        return yield* runCommandsInTurns(this.withinList(readsOnly, keys, 1), decoded, this.watch);
+        return yield* runCommandsTimeSliced(this.withinList(readsOnly, keys, 1), decoded, this.watch);
       }
       const source = textOf(decoded.text);
       try {
         const { run, host } = this.prepare(decoded, source, readsOnly, keys, published);
-        const turns = this.interpreter.runInTurns(run, this.bounds, STEPS_A_TURN);
+        const turns = this.interpreter.runTimeSliced(run, this.bounds, STEPS_A_TURN);
         let turn = turns.next();
         for (; turn.done !== true; turn = turns.next()) {
           [steps, bytes] = [steps - turn.value.steps, bytes - turn.value.bytes];
@@ -251,7 +251,11 @@ export class ScriptRunner implements ScriptEngine {
     } catch (error) {
       return this.stoppedBy(error);
     }
-    return { told: withMessages(Buffer.from(reply, 'latin1'), published), events: this.events ?? [], isStopped: false };
+    return {
+      encodedReply: withMessages(Buffer.from(reply, 'latin1'), published),
+      events: this.events ?? [],
+      isStopped: false,
+    };
   }
 
   /** @param source of a script that has come without it */
@@ -261,7 +265,7 @@ export class ScriptRunner implements ScriptEngine {
     if ('commands' in decoded) return this.repliesTo(decoded, readsOnly, keys);
     const published: PublishedMessage[] = [];
     const reply = this.replyOf(decoded, source ?? textOf(decoded.text), readsOnly, keys, published);
-    return { told: withMessages(Buffer.from(reply, 'latin1'), published), isStopped: false };
+    return { encodedReply: withMessages(Buffer.from(reply, 'latin1'), published), isStopped: false };
   }
 
   /** Together they have the bounds of one. */
@@ -273,11 +277,11 @@ export class ScriptRunner implements ScriptEngine {
       if (source === undefined && digest !== '') return stopped('the text of a script is not known here');
       const own = places.map((place) => keys[place]).filter((key) => key !== undefined);
       const answer = this.unlessWanting(this.runOne({ program, readsOnly: readsOnly || allRead }, own, source));
-      bytes += answer.told.length;
+      bytes += answer.encodedReply.length;
       if (answer.isStopped || bytes > LIMITS.maxTransactionBytes) return stopped('the scripts are too much together');
-      all.push(answer.told);
+      all.push(answer.encodedReply);
     }
-    return { told: encodeAllTold(all), isStopped: false };
+    return { encodedReply: encodeBatchResults(all), isStopped: false };
   }
 
   faultOf(text: Uint8Array): string | undefined {
@@ -302,7 +306,7 @@ export class ScriptRunner implements ScriptEngine {
   private repliesTo(list: CommandList, isReadOnly: boolean, keys: readonly KeyRequest[]): ScriptAnswer {
     // It can be done in turns instead, and so gives up early.
     const { commands, watched } = list;
-    const hasOtherWay = commands.length === 1 && watched.length === 0 && hasWayInTurns(this.table, commands[0] ?? []);
+    const hasOtherWay = commands.length === 1 && watched.length === 0 && canBeTimeSliced(this.table, commands[0] ?? []);
     return runCommands(this.withinList(isReadOnly, keys, hasOtherWay ? EARLY : 1), list, this.watch);
   }
 
@@ -418,8 +422,8 @@ export class ScriptRunner implements ScriptEngine {
         bytesOfCommand = 0;
         return whole(commandWithin(within, words));
       },
-      *commandInTurns(words) {
-        return whole(yield* commandInTurns(within, words));
+      *commandTimeSliced(words) {
+        return whole(yield* commandTimeSliced(within, words));
       },
     };
     const names = declared.map((key, i) => texts[i]?.slice(key.length - nameOf(key).length));
@@ -431,7 +435,7 @@ export class ScriptRunner implements ScriptEngine {
 
   /** A command of a script goes through much of a collection: where that can be done in turns, the script begins anew for it. @throws Stopped */
   private maybeGiveUp(name: Uint8Array): void {
-    if (!runsInTurns(this.table.get(textOf(name).toLowerCase()))) return;
+    if (!isTimeSliced(this.table.get(textOf(name).toLowerCase()))) return;
     this.longestReply = Math.max(this.longestReply, MANY_ITEMS);
     throw new Stopped('time');
   }
@@ -447,9 +451,9 @@ export class ScriptRunner implements ScriptEngine {
 }
 
 /** As collections/collection-command.ts has. */
-function hasWayInTurns(table: ReadonlyMap<string, Command>, [name]: readonly Uint8Array[]): boolean {
+function canBeTimeSliced(table: ReadonlyMap<string, Command>, [name]: readonly Uint8Array[]): boolean {
   const command = table.get(textOf(name ?? EMPTY_BYTES));
-  return goesOneByOne(command) || runsInTurns(command);
+  return usesScatterGather(command) || isTimeSliced(command);
 }
 
 function lengthOf(reply: Reply): number {
@@ -467,7 +471,7 @@ function fitsAnEntry({ unchanged, requests }: ReturnType<LongScript['effects']>)
 }
 
 function stopped(why: string): ScriptAnswer {
-  return { told: Buffer.from(errorText(`ERR ${why}; nothing is done`), 'latin1'), isStopped: true };
+  return { encodedReply: Buffer.from(errorText(`ERR ${why}; nothing is done`), 'latin1'), isStopped: true };
 }
 
 function compileErrorText({ message }: CompileError): string {
@@ -475,6 +479,6 @@ function compileErrorText({ message }: CompileError): string {
 }
 
 function messageOf(value: Value, { machine }: Interpreter): string {
-  const told = value instanceof LuaTable ? value.get('err') : undefined;
-  return typeof told === 'string' ? told : `ERR ${machine.textOf(value)}`;
+  const encodedReply = value instanceof LuaTable ? value.get('err') : undefined;
+  return typeof encodedReply === 'string' ? encodedReply : `ERR ${machine.textOf(value)}`;
 }

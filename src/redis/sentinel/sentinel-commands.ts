@@ -55,7 +55,7 @@ export function sentinelCommands(sentinel: Sentinel): ReadonlyMap<string, Comman
   const table = new Map([...COMMANDS].filter(([name]) => SHARED.includes(name)));
   const own: readonly Command[] = [
     // A subcommand may wait, and a pipelined query must see the result of a FAILOVER before it.
-    { ...SENTINEL, goesAlone: true, run: (client, args) => runSubcommand(sentinel, client, args) },
+    { ...SENTINEL, isBarrier: true, run: (client, args) => runSubcommand(sentinel, client, args) },
     {
       ...SENTINEL,
       name: 'role',
@@ -79,7 +79,7 @@ async function runSubcommand(sentinel: Sentinel, client: RedisClient, args: read
   const name = args[1]?.toString() ?? '';
   if (subcommand === 'ckquorum') return checkQuorum(sentinel, name);
 
-  const isResolved = (): boolean => !client.visitor.mustWait && !sentinel.state.masters.includes(undefined);
+  const isResolved = (): boolean => !client.authContext.mustWait && !sentinel.state.masters.includes(undefined);
   if (!(await sentinel.until(isResolved, RESOLVE_TIMEOUT_MS))) {
     if (subcommand === 'failover') throw noQuorum(sentinel);
     // Clients disagree about errors and empty replies, but all of them try the next Sentinel when the connection closes.
@@ -87,7 +87,7 @@ async function runSubcommand(sentinel: Sentinel, client: RedisClient, args: read
     return HUNG_UP;
   }
   // The users may have become known while the query waited.
-  client.visitor.may(subcommand === 'failover' ? 'admin' : 'read');
+  client.authContext.may(subcommand === 'failover' ? 'admin' : 'read');
   const { masters } = sentinel.state;
   if (subcommand === 'masters') {
     return masters.flatMap((master, index) => (master === undefined ? [] : [describeMaster(sentinel, index, master)]));

@@ -4,7 +4,7 @@ import { planFailover } from '../../cluster/discovery/assign-names.js';
 import type { DirectoryNode, FailoverRequest } from '../../cluster/discovery/directory.js';
 import { type DiscoveryView, type Master, NO_DISCOVERY } from '../../cluster/discovery/discovery-view.js';
 import type { Subject, Subscriber } from '../../links/pubsub/channels.js';
-import type { Visitor } from '../../service/access.js';
+import type { AuthContext } from '../../service/access.js';
 import type { Broker } from '../subscriptions.js';
 import { SentinelEvents } from './sentinel-events.js';
 
@@ -138,8 +138,8 @@ export class Sentinel implements Broker {
   }
 
   /** Every user needs the events to follow a failover, whichever data channels that user may use. */
-  mayUse(visitor: Visitor): boolean {
-    return visitor.isFree() || visitor.user !== undefined;
+  mayUse(authContext: AuthContext): boolean {
+    return authContext.isFree() || authContext.user !== undefined;
   }
 
   private announceMaster(index: number, master: Master, mayQueriesWait: boolean): void {

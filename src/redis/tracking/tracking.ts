@@ -140,9 +140,9 @@ export class Tracking implements Tracker {
   }
 
   private mayKnow(key: Uint8Array): boolean {
-    const { visitor } = this.client;
-    const { user } = visitor;
-    return visitor.isFree() || (user !== undefined && mayUseKey(user, nameOf(key)));
+    const { authContext } = this.client;
+    const { user } = authContext;
+    return authContext.isFree() || (user !== undefined && mayUseKey(user, nameOf(key)));
   }
 
   private tell(keys: readonly string[] | undefined): void {
@@ -173,5 +173,5 @@ function inMessages(names: readonly Uint8Array[], prefixes: readonly string[]): 
 }
 
 function push(client: RedisClient, items: readonly Reply[]): void {
-  client.pushAtOnce(writtenReply({ type: 'push', items }, client.protocol));
+  client.pushImmediately(writtenReply({ type: 'push', items }, client.protocol));
 }

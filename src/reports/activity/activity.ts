@@ -24,7 +24,7 @@ const FAULTS_OF_CLIENTS: ReadonlySet<GrpcStatusName> = new Set([
 ]);
 
 export class Activity {
-  readonly busyKeys: BusyKeys;
+  readonly busyKeys: HotKeys;
   readonly slowRequests = new SlowRequests();
   private readonly wallMs: () => number;
   private readonly hitCounter;
@@ -40,7 +40,7 @@ export class Activity {
   private latencies = new Array<number>(LATENCY_BUCKETS).fill(0);
 
   constructor(metrics: Metrics, wallMs: () => number, random: () => number) {
-    this.busyKeys = new BusyKeys(random);
+    this.busyKeys = new HotKeys(random);
     this.wallMs = wallMs;
     this.hitCounter = metrics.counter('gets', { result: 'hit' });
     this.missCounter = metrics.counter('gets', { result: 'miss' });
@@ -132,7 +132,7 @@ export function addCounts(all: readonly (readonly number[])[]): readonly number[
   return sum;
 }
 
-export interface BusyKey {
+export interface HotKey {
   readonly key: Uint8Array;
   /** Of the requests of the last window that was full, about. */
   readonly requests: number;
@@ -149,7 +149,7 @@ const LONGEST_KEY_BYTES = 1_024;
  * Which keys get the most requests. The more requests there are, the fewer are looked at, down to one in 64, and of the keys only those are counted on
  * that come up often: with 256 counters every key is found that gets more than one request in 256 (Misra and Gries).
  */
-export class BusyKeys {
+export class HotKeys {
   private readonly random: () => number;
   private counters = new Map<string, number>();
   private requests = 0;
@@ -157,7 +157,7 @@ export class BusyKeys {
   private gap = 1;
   /** Requests until the next one that is. */
   private left = 1;
-  private last: readonly BusyKey[] = [];
+  private last: readonly HotKey[] = [];
 
   /** @param random from 0 to below 1: whoever sends in a fixed rhythm is not to fall between the looks */
   constructor(random: () => number) {
@@ -174,7 +174,7 @@ export class BusyKeys {
   }
 
   /** Of the last full window, the busiest first. */
-  get busiest(): readonly BusyKey[] {
+  get busiest(): readonly HotKey[] {
     return this.last;
   }
 

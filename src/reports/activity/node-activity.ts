@@ -3,11 +3,11 @@ import { assert } from '../../base/assert.js';
 import { EMPTY_BYTES, toLatin1 } from '../../base/bytes.js';
 import { shownName } from '../../store/databases.js';
 import type { LargeValue } from '../../store/largest-values.js';
-import type { Visitor } from '../../service/access.js';
+import type { AuthContext } from '../../service/access.js';
 import { totalResidentBytes } from '../resident.js';
 import type { ClusterEvent } from './cluster-events.js';
 import type { ConnectedClients } from './connected-clients.js';
-import { addCounts, type BusyKey, percentile, type RequestTotals } from './activity.js';
+import { addCounts, type HotKey, percentile, type RequestTotals } from './activity.js';
 import type { SlowRequest } from './slow-requests.js';
 
 /** A few seconds of a node. */
@@ -35,7 +35,7 @@ export interface NodeActivity {
   /** The newest first. */
   readonly slow: readonly SlowRequest[];
   /** Of the last minute that was full. */
-  readonly busiest: readonly BusyKey[];
+  readonly busiest: readonly HotKey[];
   readonly largest: readonly LargeValue[];
   /** Other nodes are not counted. */
   readonly clients: readonly ConnectedClients[];
@@ -167,8 +167,8 @@ function together(samples: readonly ActivitySample[]): ActivitySample {
 }
 
 /** The same keys of several nodes added up, the busiest first. */
-export function busiestOf(nodes: readonly NodeActivity[]): readonly BusyKey[] {
-  const sums = new Map<string, BusyKey>();
+export function hottestOf(nodes: readonly NodeActivity[]): readonly HotKey[] {
+  const sums = new Map<string, HotKey>();
   for (const { key, requests } of nodes.flatMap(({ busiest }) => busiest)) {
     const name = toLatin1(key);
     sums.set(name, { key, requests: requests + (sums.get(name)?.requests ?? 0) });
@@ -191,13 +191,13 @@ export function slowestFirst(nodes: readonly NodeActivity[]): readonly (SlowRequ
 /**
  * What somebody may know of the activity of a node: numbers all, keys only those that he may read.
  *
- * @param visitor undefined while nobody knows who may what
+ * @param authContext undefined while nobody knows who may what
  */
-export function visibleTo(visitor: Visitor | undefined, activity: NodeActivity): NodeActivity {
+export function visibleTo(authContext: AuthContext | undefined, activity: NodeActivity): NodeActivity {
   const { slow, busiest, largest } = activity;
-  const known = new Set(visitor?.visible(slow));
+  const known = new Set(authContext?.visible(slow));
   const visible = <Entry extends { readonly key: Uint8Array }>(entries: readonly Entry[]): readonly Entry[] =>
-    (visitor?.visible(entries) ?? []).map((entry) => ({ ...entry, key: shownName(entry.key) }));
+    (authContext?.visible(entries) ?? []).map((entry) => ({ ...entry, key: shownName(entry.key) }));
   return {
     ...activity,
     slow: slow.map((request) => ({ ...request, key: known.has(request) ? shownName(request.key) : EMPTY_BYTES })),

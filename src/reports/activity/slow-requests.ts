@@ -2,7 +2,7 @@
 
 /** Slower ones are kept: what Redis has for `slowlog-log-slower-than`. */
 export const SLOW_MS = 10;
-export const MOST_SLOW_REQUESTS = 128;
+export const MAX_SLOW_REQUESTS = 128;
 /** Told of a longer key. */
 const LONGEST_KEY_BYTES = 128;
 
@@ -34,7 +34,7 @@ export class SlowRequests {
     // A view of much more, perhaps: what is kept is a copy.
     const told = new Uint8Array(key.subarray(0, LONGEST_KEY_BYTES));
     this.requests.push({ id: this.nextId++, atMs, ms, type, key: told, code, from });
-    if (this.requests.length > MOST_SLOW_REQUESTS) this.requests.shift();
+    if (this.requests.length > MAX_SLOW_REQUESTS) this.requests.shift();
   }
 
   clear(): void {

@@ -5,13 +5,13 @@ import { zonesMayFail } from '../../cluster/zones.js';
 import type { ClusterReport } from '../cluster-report.js';
 
 /** What may fail in ecc mode while everything is served; nothing while it is not. For programs. */
-export interface Bearable {
+export interface FaultTolerance {
   readonly nodesMayFail?: number;
   /** Whole zones, whichever; left out where there is one only, and where each node is alone in its own. */
   readonly zonesMayFail?: number;
 }
 
-export function bearableOf(report: ClusterReport): Bearable {
+export function faultToleranceOf(report: ClusterReport): FaultTolerance {
   const state = report.map && serviceStateOf(report, report.map);
   if (state?.type !== 'serving') return {};
   const { mayFail: nodesMayFail, zonesMayFail } = state;
@@ -24,7 +24,7 @@ export function serviceStateOf(report: ClusterReport, map: MapReport): ServiceSt
 }
 
 /** Whether data are lost: groups that wait for a decision, or a declared loss that nobody has acknowledged. A cold start is none. */
-export function tellsOfLoss(report: ClusterReport): boolean {
+export function reportsLoss(report: ClusterReport): boolean {
   const isDeclared = report.map?.groups.some(({ loss }) => loss === 'declared') ?? false;
   return isDeclared || lostGroups(report).length > 0;
 }

@@ -3,9 +3,9 @@ import type { ClusterReport, NodeReport } from '../cluster-report.js';
 import { assertNever } from '../../base/assert.js';
 import type { MapReport } from '../../cluster/map-report.js';
 import type { RecoveringNode } from '../../recovery/recovery-state.js';
-import { lostGroups, tellsOfLoss } from './cluster-state.js';
+import { lostGroups, reportsLoss } from './cluster-state.js';
 import { aboutHost, joinCommand, replaceCommand } from './start-command.js';
-import { heirsOf } from './node-places.js';
+import { successorsOf } from './node-places.js';
 import { summary, waitingPlaces } from './sentences.js';
 import { describeProgress, progressEvent } from './recovery-events.js';
 
@@ -42,7 +42,7 @@ export function explain(
         : [`${waiting.join(', ')} ${waiting.length === 1 ? 'is' : 'are'} up, and cannot serve without more nodes`]),
       ...(map === undefined ? [] : [...waitingPlaces(report), ...thinnestGroup(report, map)]),
     ],
-    underWay: missing.flatMap((node) => whatIsUnderWay(node, report)),
+    underWay: missing.flatMap((node) => workInProgress(node, report)),
     order: missing.length === 0 ? [] : map === undefined ? RAFT_ORDER : ECC_ORDER,
     toDo: [
       ...missing.flatMap((node) => whatToDo(node, report, startCommand)),
@@ -52,7 +52,7 @@ export function explain(
   };
 }
 
-export function explanationInWords({ summary: sentence, missing, underWay, order, toDo }: Explanation): string {
+export function describeExplanation({ summary: sentence, missing, underWay, order, toDo }: Explanation): string {
   if (missing.length === 0 && toDo.length === 0) return `${sentence}\n\nEverything is where it should be.`;
   const paragraph = (title: string, items: readonly string[], otherwise: string, numbered = false): string => {
     const lines = items.length === 0 ? [otherwise] : items;
@@ -128,7 +128,7 @@ function whatIsMissing(node: RecoveringNode): string {
   }
 }
 
-function whatIsUnderWay(node: RecoveringNode, report: ClusterReport): readonly string[] {
+function workInProgress(node: RecoveringNode, report: ClusterReport): readonly string[] {
   const { nodeId, stage } = node;
   const { nodes } = report;
   const acting = actingFor(report, nodeId);
@@ -142,7 +142,7 @@ function whatIsUnderWay(node: RecoveringNode, report: ClusterReport): readonly s
     case 'handing-back':
       return [`${acting} in place of ${nodeId}, until it has taken over`];
     case 'removed': {
-      const { nodes: heirs } = heirsOf(report, nodeId);
+      const { nodes: heirs } = successorsOf(report, nodeId);
       const get = heirs.length === 1 ? 'gets' : 'get';
       const taken = `${heirs.join(', ')} ${get} the places of ${nodeId}, and then what belongs there`;
       return heirs.length === 0 ? inItsPlace : [...inItsPlace, taken];
@@ -166,7 +166,7 @@ function whatToDo(
 ): readonly string[] {
   const row = report.nodes.find((node) => node.nodeId === nodeId);
   if (stage === 'down' && row !== undefined) {
-    const heirs = heirsOf(report, nodeId).nodes;
+    const heirs = successorsOf(report, nodeId).nodes;
     const get = heirs.length === 1 ? 'gets' : 'get';
     const byItself = `or nothing: ${heirs.join(', ')} ${get} its places when ${nodeId} has been away for --replace-after (10m if not set)`;
     return [
@@ -180,7 +180,7 @@ function whatToDo(
   }
   if (stage === 'removed' && isAwaited(nodeId, report)) return [letInAgain(nodeId, report)];
   if (stage === 'removed') {
-    const heirs = heirsOf(report, nodeId);
+    const heirs = successorsOf(report, nodeId);
     if (heirs.nodes.length > 0 && heirs.withoutRoom === 0) return [];
     return [
       `start a node of another name: it gets the places of ${nodeId} (dcache cluster add NAME, which says how to start it)`,
@@ -227,7 +227,7 @@ function decisions(report: ClusterReport): readonly string[] {
       'more memories are gone, or more of what is there is damaged, than the code can bear. See what is lost, and go on without it: dcache cluster recover --accept-data-loss',
     ];
   }
-  return tellsOfLoss(report) ? ['data were given up. Take note of it: dcache cluster recover --acknowledge-loss'] : [];
+  return reportsLoss(report) ? ['data were given up. Take note of it: dcache cluster recover --acknowledge-loss'] : [];
 }
 
 /** How near to the edge the worst group is. */

@@ -2,7 +2,7 @@
 import type { RecoveringNode } from '../../recovery/recovery-state.js';
 import type { ClusterReport } from '../cluster-report.js';
 import { explain } from './explanation.js';
-import { diskTroubles, MORE_DISK, TAKE_NOTE, undoneSentence } from './sentences.js';
+import { diskProblems, MORE_DISK, TAKE_NOTE, undoneSentence } from './sentences.js';
 import { startCommand } from './start-command.js';
 
 export interface Finding {
@@ -47,7 +47,7 @@ export function findingsOf(
     ...(isWhole
       ? []
       : [{ severity: 'problem', text: `${missing.join('; ') || 'Somebody has to decide'}.`, toDo } as const]),
-    ...diskTroubles(report).map((lack): Finding => ({ severity: 'hint', text: `${lack}.`, toDo: [MORE_DISK] })),
+    ...diskProblems(report).map((lack): Finding => ({ severity: 'hint', text: `${lack}.`, toDo: [MORE_DISK] })),
     ...[undoneSentence(report) ?? []]
       .flat()
       .map((undone): Finding => ({ severity: 'hint', text: `${undone}.`, toDo: [TAKE_NOTE] })),

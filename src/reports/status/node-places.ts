@@ -1,7 +1,7 @@
 /** What a node has in the groups of ecc mode, and who would take its places, by the word of the cluster. Pure. */
-import { PLACES_CLUSTER_VERSION } from '../../cluster/cluster-version.js';
-import { allotPlaces, type PlacesOfGroup } from '../../cluster/place-allotment.js';
-import { placesHeld } from '../../cluster/places.js';
+import { PLACEMENT_CLUSTER_VERSION } from '../../cluster/cluster-version.js';
+import { assignPositions, type GroupPositions } from '../../cluster/place-allotment.js';
+import { shardPositionsHeld } from '../../cluster/places.js';
 import type { ClusterReport, NodeReport } from '../cluster-report.js';
 
 export interface NodePart {
@@ -34,7 +34,7 @@ export function takersOf(before: ClusterReport, after: ClusterReport, nodeId: st
   });
 }
 
-export interface Heirs {
+export interface Successors {
   /** Who would get its places, each once, in the order of groups. */
   readonly nodes: readonly string[];
   /** Places that would wait: there are nodes outside their groups, and none has room. */
@@ -42,30 +42,30 @@ export interface Heirs {
 }
 
 /** Who would get the places of that node if it were given up now, as cluster/replacement-plan.ts chooses. */
-export function heirsOf(report: ClusterReport, nodeId: string): Heirs {
+export function successorsOf(report: ClusterReport, nodeId: string): Successors {
   const groups = placesOfGroups(report);
   const others = report.nodes.filter((node) => node.up && node.nodeId !== nodeId);
   const zones = new Map(others.map((node) => [node.nodeId, node.ecc?.zone ?? '']));
   const zoneOf = (other: string): string => zones.get(other) ?? '';
-  const allotted = allotPlaces(groups, (_, holder) => holder === nodeId, takersAmong(others, report), zoneOf);
+  const allotted = assignPositions(groups, (_, holder) => holder === nodeId, takersAmong(others, report), zoneOf);
   const isAnybodyOutside = ({ group }: { readonly group: number }): boolean =>
     others.some((other) => groups[group]?.holders.includes(other.nodeId) === false);
   const waiting = countsPlaces(report) ? allotted.filter(({ by }) => by === undefined).filter(isAnybodyOutside) : [];
   return { nodes: [...new Set(allotted.flatMap(({ by }) => by ?? []))], withoutRoom: waiting.length };
 }
 
-function placesOfGroups({ map }: ClusterReport): readonly PlacesOfGroup<string>[] {
+function placesOfGroups({ map }: ClusterReport): readonly GroupPositions<string>[] {
   return (map?.groups ?? []).map(({ id, positions }) => ({ id, holders: positions.map(({ holder }) => holder) }));
 }
 
 function countsPlaces({ clusterVersion }: ClusterReport): boolean {
-  return clusterVersion >= PLACES_CLUSTER_VERSION;
+  return clusterVersion >= PLACEMENT_CLUSTER_VERSION;
 }
 
 /** With the places that each has room for. Before places are counted one node that has none takes them all. */
 function takersAmong(nodes: readonly NodeReport[], report: ClusterReport): ReadonlyMap<string, number> {
-  if (countsPlaces(report)) return new Map(nodes.map(({ nodeId, ecc }) => [nodeId, placesWithRoom(ecc)]));
-  const held = placesHeld(placesOfGroups(report));
+  if (countsPlaces(report)) return new Map(nodes.map(({ nodeId, ecc }) => [nodeId, shardCapacity(ecc)]));
+  const held = shardPositionsHeld(placesOfGroups(report));
   const [spare] = nodes
     .map(({ nodeId }) => nodeId)
     .filter((nodeId) => !held.has(nodeId))
@@ -74,6 +74,6 @@ function takersAmong(nodes: readonly NodeReport[], report: ClusterReport): Reado
 }
 
 /** None while it says that what it holds does not fit. */
-function placesWithRoom(ecc: NodeReport['ecc']): number {
+function shardCapacity(ecc: NodeReport['ecc']): number {
   return ecc === undefined || ecc.refillPauseMs > 0 ? 0 : ecc.mostPlaces;
 }

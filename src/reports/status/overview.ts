@@ -7,7 +7,7 @@ import { legible } from '../../base/legible.js';
 import type { MapReport } from '../../cluster/map-report.js';
 import { recoveryState } from '../../recovery/recovery-state.js';
 import {
-  busiestOf,
+  hottestOf,
   largestOf,
   momentOf,
   momentsOf,
@@ -146,7 +146,7 @@ export function overviewOf(
   atMs: number,
   whole: (text: string) => string = (text) => text,
 ): Overview {
-  const busiest = busiestOf(activity).slice(0, MOST_ROWS);
+  const busiest = hottestOf(activity).slice(0, MOST_ROWS);
   const now = nowOf(activity, atMs);
   const perSecond = now.readsPerSecond + now.writesPerSecond;
   const nodes = report.nodes.map((node) => nodeOverview(node, report, activity, atMs));

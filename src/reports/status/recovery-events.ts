@@ -2,7 +2,7 @@
 import { assertNever } from '../../base/assert.js';
 import type { RecoveringNode, RecoveryStage } from '../../recovery/recovery-state.js';
 import { aboutHost } from './start-command.js';
-import { refillInWords } from './sentences.js';
+import { describeResync } from './sentences.js';
 
 export type RecoveryEvent =
   /** How far a node is that has not everything that it should. */
@@ -52,7 +52,7 @@ export function describeEvent(event: RecoveryEvent): string {
 /** What stands behind the bar of a node, which has the percentage. */
 export function describeProgress(event: ProgressEvent): string {
   const { stage, done, total, reason, bytes } = event;
-  const source = bytes === undefined ? `entry ${done} of ${total}` : `a snapshot, ${refillInWords(bytes)}`;
+  const source = bytes === undefined ? `entry ${done} of ${total}` : `a snapshot, ${describeResync(bytes)}`;
   const groups = `${done} of ${total} groups in sync`;
   switch (stage) {
     case 'starting':
@@ -64,7 +64,7 @@ export function describeProgress(event: ProgressEvent): string {
     case 'refilling':
       return bytes === undefined || bytes.totalBytes === 0
         ? `refills, ${groups}`
-        : `refills, ${refillInWords(bytes)}, ${groups}`;
+        : `refills, ${describeResync(bytes)}, ${groups}`;
     case 'handing-back':
       return 'has everything, and takes over what it leads';
     case 'learning':

@@ -6,7 +6,7 @@ import { describeService } from '../../cluster/service-state.js';
 import { recoveryProgress, type NodeRecovery } from '../../recovery/recovery-progress.js';
 import type { ClusterReport, NodeReport, PersistenceReport } from '../cluster-report.js';
 import { stateOf } from './cluster-state.js';
-import { heirsOf } from './node-places.js';
+import { successorsOf } from './node-places.js';
 
 /** "serving; 1 more node may fail" */
 export function summary(report: ClusterReport): string {
@@ -50,7 +50,7 @@ export function recoveryLines(nodes: readonly NodeReport[]): readonly string[] {
   const refilling = recoveryProgress(nodes).map((progress) => {
     const { nodeId, doneBytes, totalBytes } = progress;
     const percent = totalBytes === 0 ? 100 : Math.floor((100 * doneBytes) / totalBytes);
-    return `${nodeId} refills: ${percent}%, ${refillInWords(progress)}`;
+    return `${nodeId} refills: ${percent}%, ${describeResync(progress)}`;
   });
   return [...refilling, ...cannot];
 }
@@ -67,7 +67,7 @@ export function lackOfDisk(nodeId: string, report: PersistenceReport | undefined
 }
 
 /** One for each node that lacks room, or cannot write. */
-export function diskTroubles({ nodes }: ClusterReport): readonly string[] {
+export function diskProblems({ nodes }: ClusterReport): readonly string[] {
   return nodes.flatMap(({ nodeId, ecc }) => {
     const { failure = '', persist } = ecc?.persistence ?? {};
     if (failure === '') return lackOfDisk(nodeId, ecc?.persistence) ?? [];
@@ -90,7 +90,7 @@ export function undoneSentence({ map }: ClusterReport): string | undefined {
 export function waitingPlaces(report: ClusterReport): readonly string[] {
   const down = report.nodes.filter(({ up }) => !up).map(({ nodeId }) => nodeId);
   return [...down, ...removedHolders(report)].flatMap((nodeId) => {
-    const { withoutRoom } = heirsOf(report, nodeId);
+    const { withoutRoom } = successorsOf(report, nodeId);
     if (withoutRoom === 0) return [];
     const [places, wait, them] =
       withoutRoom === 1 ? ['a place', 'waits', 'it'] : [`${withoutRoom} places`, 'wait', 'them'];
@@ -100,7 +100,7 @@ export function waitingPlaces(report: ClusterReport): readonly string[] {
 }
 
 /** "1.2 GiB of 2.6 GiB (0.8 GiB of it kept), 120.0 MiB a second, 12 s left" */
-export function refillInWords({
+export function describeResync({
   doneBytes,
   totalBytes,
   keptBytes,

@@ -1,5 +1,5 @@
 /** How nodes of a cluster are started, by what they have said themselves; of those that say nothing, as far as the cluster can tell. Pure. */
-import { basePortOf, placeOf } from '../../cluster/default-layout.js';
+import { basePortOf, nodeNumberOf } from '../../cluster/default-layout.js';
 import type { ClusterReport, NodeReport } from '../cluster-report.js';
 
 /** What only the machine knows on which it is said. */
@@ -32,7 +32,7 @@ export function joinCommand(
   { nodes }: Pick<ClusterReport, 'nodes'>,
   { program }: Pick<StartedHere, 'program'> = ANYWHERE,
 ): string {
-  const isDefault = placeOf(nodeId) !== undefined && nodes.every(isOfDefaultLayout);
+  const isDefault = nodeNumberOf(nodeId) !== undefined && nodes.every(isOfDefaultLayout);
   // What is in a configuration file may be for that node alone.
   const model = nodes.find((node) => node.startCommand !== '' && !node.startCommand.includes(' --config '));
   if (model !== undefined && (isDefault || !isOfDefaultLayout(model))) return likeCommand(model, nodeId, nodes);
@@ -50,7 +50,7 @@ export function replaceCommand(node: NodeReport): string | undefined {
 function likeCommand(model: NodeReport, nodeId: string, nodes: readonly NodeReport[]): string {
   return elsewhere(model)
     .replace(/ --id \S+/, () => ` --id ${nodeId}`)
-    .replace(/ --nodes \d+/, () => ` --nodes ${placesOf(nodes)}`)
+    .replace(/ --nodes \d+/, () => ` --nodes ${shardCountsOf(nodes)}`)
     .replace(new RegExp(`/${model.nodeId}(?=-key\\.|[^\\w-]|$)`, 'g'), () => `/${nodeId}`);
 }
 
@@ -81,12 +81,12 @@ function flagsOf(nodes: readonly NodeReport[]): string {
   const known = nodes.find(({ up }) => up) ?? nodes[0];
   const ecc = known?.ecc;
   const code = ecc === undefined ? '' : ` --k ${ecc.k} --m ${ecc.m}`;
-  return `--mode ${known?.mode} --nodes ${placesOf(nodes)}${code}`;
+  return `--mode ${known?.mode} --nodes ${shardCountsOf(nodes)}${code}`;
 }
 
 /** Enough to find one that is there: the first ones may have been removed. */
-function placesOf(nodes: readonly NodeReport[]): number {
+function shardCountsOf(nodes: readonly NodeReport[]): number {
   const { ecc } = nodes.find(({ up }) => up) ?? nodes[0] ?? {};
-  const places = nodes.map(({ nodeId }) => placeOf(nodeId) ?? 0);
+  const places = nodes.map(({ nodeId }) => nodeNumberOf(nodeId) ?? 0);
   return Math.max(ecc === undefined ? 1 : ecc.k + ecc.m, ...places);
 }

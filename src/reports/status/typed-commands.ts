@@ -3,7 +3,7 @@ import { quoted } from '../../base/shell-words.js';
 import { basePortOf, defaultEndpoints } from '../../cluster/default-layout.js';
 import type { NodeReport } from '../cluster-report.js';
 
-export interface WayIn {
+export interface ConnectionArguments {
   /** How a shell finds the program; quoted. */
   readonly program: string;
   /** Flags with which a command reaches the cluster, each with a blank before it: ` --tls-ca /tls/ca.crt`. */
@@ -20,7 +20,7 @@ const COMMANDS = [
 const COMMAND = new RegExp(`(?<=^|[\\s\`(])((?:'[^'\\n]*/|[^\\s\`'(]*/)?dcache'?) (${COMMANDS})\\b`, 'g');
 const MOST_ENDPOINTS = 3;
 
-export function typedBy({ program, flags }: WayIn, text: string): string {
+export function typedBy({ program, flags }: ConnectionArguments, text: string): string {
   return text.replace(COMMAND, (_, name: string, command: string) => {
     const reaches = command === 'cluster start' ? '' : flags;
     return `${name === 'dcache' ? program : name} ${command}${reaches}`;

@@ -6,7 +6,7 @@ import type { Holdable, Holder, NearHolds } from '../../actors/ecc/partition/nea
 import type { Scheduler } from '../../actors/runtime/scheduler.js';
 import { assertNever } from '../../base/assert.js';
 import type { Counter, Metrics } from '../../base/metrics.js';
-import { ALL_KEYS, Recall, type Recalled } from '../../store/watch/recalls.js';
+import { ALL_KEYS, Invalidation, type InvalidatedKeys } from '../../store/watch/recalls.js';
 import {
   type Found,
   type HeldKey,
@@ -17,7 +17,7 @@ import {
   type ToNode,
 } from './messages.js';
 
-export interface NearSessionParts {
+export interface NearSessionDeps {
   /** Undefined: not at once, or not for him. */
   readonly read: (key: Uint8Array) => Found | undefined;
   readonly holdable: (key: Uint8Array) => Holdable | undefined;
@@ -38,13 +38,13 @@ const MOST_PUT_OFF = 1_024;
 interface Sent {
   readonly atMs: number;
   /** Undefined: nobody has had to wait for it. */
-  readonly recall: Recall | undefined;
+  readonly recall: Invalidation | undefined;
   /** Then the wait is over without an answer. */
   readonly untilMs: number;
 }
 
 export class NearSession implements Holder {
-  private readonly parts: NearSessionParts;
+  private readonly deps: NearSessionDeps;
   private readonly counters: Readonly<Record<'hits' | 'recalls' | 'seconds', Counter>>;
   /** In which he has been promised something. */
   private readonly partitions = new Map<number, NearHolds>();
@@ -59,9 +59,9 @@ export class NearSession implements Holder {
   private timer: { readonly atMs: number; readonly cancel: () => void } | undefined;
   private ban = { untilMs: -Infinity, forMs: 0 };
 
-  constructor(parts: NearSessionParts) {
-    const { metrics } = parts;
-    this.parts = parts;
+  constructor(deps: NearSessionDeps) {
+    const { metrics } = deps;
+    this.deps = deps;
     this.counters = {
       hits: metrics.counter('nearHits', {}),
       recalls: metrics.counter('nearRecalls', {}),
@@ -89,13 +89,13 @@ export class NearSession implements Holder {
   /** He may not have noticed. Twice a promise is more than any drift makes of it. */
   onClosed(): void {
     this.isGone = true;
-    this.parts.scheduler.after(2 * PROMISE_MS, () => this.forgetAll());
+    this.deps.scheduler.after(2 * PROMISE_MS, () => this.forgetAll());
   }
 
-  recall(partition: number, tag: Recalled, untilMs: number): Recall | undefined {
-    const { scheduler, send } = this.parts;
+  recall(partition: number, tag: InvalidatedKeys, untilMs: number): Invalidation | undefined {
+    const { scheduler, send } = this.deps;
     const atMs = scheduler.nowMs();
-    const recall = untilMs > atMs ? new Recall() : undefined;
+    const recall = untilMs > atMs ? new Invalidation() : undefined;
     send({ type: 'recall', partition, tag });
     this.sent.set(this.answered + this.sent.size, { atMs, recall, untilMs });
     if (recall !== undefined) this.lookAt(untilMs, atMs);
@@ -105,12 +105,12 @@ export class NearSession implements Holder {
   private lookAt(atMs: number, nowMs: number): void {
     if (atMs >= (this.timer?.atMs ?? Infinity)) return;
     this.timer?.cancel();
-    this.timer = { atMs, cancel: this.parts.scheduler.after(Math.ceil(atMs - nowMs), () => this.endOverdue()) };
+    this.timer = { atMs, cancel: this.deps.scheduler.after(Math.ceil(atMs - nowMs), () => this.endOverdue()) };
   }
 
   /** A timer may come a little early. */
   private endOverdue(): void {
-    const nowMs = this.parts.scheduler.nowMs();
+    const nowMs = this.deps.scheduler.nowMs();
     let nextMs = Infinity;
     this.timer = undefined;
     for (const sent of this.sent.values()) {
@@ -129,31 +129,31 @@ export class NearSession implements Holder {
 
   private onRead(key: Uint8Array): void {
     const answer = this.answerTo(key);
-    this.parts.send(answer.type === 'declined' && this.maybePutOff(key) ? { type: 'put-off' } : answer);
+    this.deps.send(answer.type === 'declined' && this.maybePutOff(key) ? { type: 'put-off' } : answer);
   }
 
   /** Who has just let go of a hot key asks for it again before its change is committed. */
   private maybePutOff(borrowed: Uint8Array): boolean {
-    const { putOff, parts } = this;
+    const { putOff, deps } = this;
     const [key, number] = [new Uint8Array(borrowed), putOff.count];
     const answer = (): void => {
       putOff.waiting--;
-      if (!this.isGone) parts.send({ type: 'late', number, answer: this.answerTo(key) });
+      if (!this.isGone) deps.send({ type: 'late', number, answer: this.answerTo(key) });
     };
-    if (putOff.waiting >= MOST_PUT_OFF || !parts.whenSettled(key, answer)) return false;
+    if (putOff.waiting >= MOST_PUT_OFF || !deps.whenSettled(key, answer)) return false;
     putOff.count++;
     putOff.waiting++;
     return true;
   }
 
   private answerTo(key: Uint8Array): ReadAnswer {
-    const found = this.parts.read(key);
+    const found = this.deps.read(key);
     if (found === undefined) return { type: 'declined' };
     return { type: 'found', value: found.value, version: found.version, promised: this.promise(key) };
   }
 
   private promise(key: Uint8Array): Promised | undefined {
-    const holdable = this.isTrusted ? this.parts.holdable(key) : undefined;
+    const holdable = this.isTrusted ? this.deps.holdable(key) : undefined;
     if (holdable === undefined) return undefined;
     const { holds, tag, ttlMs } = holdable;
     const { partition } = holds;
@@ -166,13 +166,13 @@ export class NearSession implements Holder {
     for (const { partition, tag } of forgotten) this.partitions.get(partition)?.forget(this, tag);
     const held = this.isTrusted ? [...this.partitions] : [];
     const terms = held.map(([partition, holds]) => ({ partition, forMs: holds.renew(this) }));
-    this.parts.send({ type: 'renewed', terms });
+    this.deps.send({ type: 'renewed', terms });
   }
 
   private onReleased(): void {
     const oldest = this.sent.get(this.answered);
     if (oldest === undefined) return;
-    const nowMs = this.parts.scheduler.nowMs();
+    const nowMs = this.deps.scheduler.nowMs();
     if (oldest.recall !== undefined && nowMs - oldest.atMs > PROMISE_MS && nowMs > this.ban.untilMs) {
       const isAgain = nowMs < this.ban.untilMs + LONGEST_BAN_MS;
       const forMs = isAgain ? Math.min(LONGEST_BAN_MS, 2 * this.ban.forMs) : FIRST_BAN_MS;
@@ -184,14 +184,14 @@ export class NearSession implements Holder {
 
   /** Not while he owes an answer for long: else whoever renews and never answers would hold up writer after writer. */
   private get isTrusted(): boolean {
-    const nowMs = this.parts.scheduler.nowMs();
+    const nowMs = this.deps.scheduler.nowMs();
     return nowMs > this.ban.untilMs && nowMs - (this.sent.get(this.answered)?.atMs ?? nowMs) <= PROMISE_MS;
   }
 
   private forgetAll(): void {
     for (const holds of this.partitions.values()) holds.forget(this, ALL_KEYS);
     this.partitions.clear();
-    for (const sent of this.sent.values()) this.finish(sent, this.parts.scheduler.nowMs());
+    for (const sent of this.sent.values()) this.finish(sent, this.deps.scheduler.nowMs());
     this.timer?.cancel();
     this.timer = undefined;
     this.sent.clear();

@@ -7,7 +7,7 @@ import type { Scheduler } from '../../actors/runtime/scheduler.js';
 import { copyBytes, toLatin1 } from '../../base/bytes.js';
 import { nameOf } from '../../store/databases.js';
 import type { KeyWatch, KeyWatcher } from '../../store/watch/key-watch.js';
-import { Recall } from '../../store/watch/recalls.js';
+import { Invalidation } from '../../store/watch/recalls.js';
 
 export interface InterestChange {
   /** `prefixes`: of names in any database, in place of those before. */
@@ -23,7 +23,7 @@ const PATIENCE_MS = 330;
 interface Batch {
   /** Undefined: all. */
   keys: Uint8Array[] | undefined;
-  readonly recall: Recall;
+  readonly recall: Invalidation;
 }
 
 export class Interest {
@@ -90,8 +90,8 @@ export class Interest {
     }
   }
 
-  private tell(key: Uint8Array | undefined): Recall | undefined {
-    const batch = this.batch ?? { keys: [], recall: new Recall() };
+  private tell(key: Uint8Array | undefined): Invalidation | undefined {
+    const batch = this.batch ?? { keys: [], recall: new Invalidation() };
     if (this.batch === undefined) this.scheduler.soon(() => void this.send(batch));
     this.batch = batch;
     if (key === undefined) batch.keys = undefined;

@@ -9,7 +9,7 @@ import type { Scheduler } from '../../actors/runtime/scheduler.js';
 import { fromLatin1, toLatin1 } from '../../base/bytes.js';
 import { LIMITS } from '../../base/limits.js';
 import { nameOf } from '../../store/databases.js';
-import { leaderOfKey, type Topology, type TopologyNews } from '../topology.js';
+import { leaderOfKey, type Topology, type TopologyUpdates } from '../topology.js';
 import type { InterestChange } from './interest.js';
 
 /** Keys are as the store has them, in Latin-1. */
@@ -20,8 +20,8 @@ export interface Tracker {
   onInvalid(keys: readonly string[] | undefined): void;
 }
 
-export interface TrackedKeysParts {
-  readonly topology: Pick<TopologyNews, 'current' | 'listen'>;
+export interface TrackedKeysDeps {
+  readonly topology: Pick<TopologyUpdates, 'current' | 'listen'>;
   /** Resolves with whether that node goes by it. What is told to one node arrives in order. */
   readonly tell: (address: string, change: InterestChange) => Promise<boolean>;
   readonly scheduler: Scheduler;
@@ -38,7 +38,7 @@ interface Tracked {
 const PAUSE_MS = 500;
 
 export class TrackedKeys {
-  private readonly parts: TrackedKeysParts;
+  private readonly deps: TrackedKeysDeps;
   /** With the keys of each. */
   private readonly trackers = new Map<Tracker, Set<string>>();
   /** Those that have prefixes. */
@@ -50,11 +50,11 @@ export class TrackedKeys {
   private knownTopology: Topology | undefined;
   private isRepeatDue = false;
 
-  constructor(parts: TrackedKeysParts) {
-    this.parts = parts;
-    parts.topology.listen(() => {
+  constructor(deps: TrackedKeysDeps) {
+    this.deps = deps;
+    deps.topology.listen(() => {
       this.knownTopology = undefined;
-      this.beginAnew();
+      this.restartFromScratch();
     });
   }
 
@@ -63,7 +63,7 @@ export class TrackedKeys {
     if (!this.trackers.has(tracker)) this.trackers.set(tracker, new Set());
     if (tracker.prefixes.length === 0) return;
     this.broad.add(tracker);
-    await this.tellPrefixes();
+    await this.publishPrefixes();
   }
 
   remove(tracker: Tracker): void {
@@ -71,7 +71,7 @@ export class TrackedKeys {
     this.untrack(own.filter((key) => this.keys.get(key)?.trackers.size === 1));
     for (const key of own) this.keys.get(key)?.trackers.delete(tracker);
     this.trackers.delete(tracker);
-    if (this.broad.delete(tracker)) void this.tellPrefixes();
+    if (this.broad.delete(tracker)) void this.publishPrefixes();
   }
 
   /** Returns what the read has to wait for, if anything. It never rejects. */
@@ -95,11 +95,11 @@ export class TrackedKeys {
 
   /** That node has forgotten what it was told. */
   onLinkLost(address: string): void {
-    if (this.leaders.includes(address)) this.beginAnew();
+    if (this.leaders.includes(address)) this.restartFromScratch();
   }
 
   private get topology(): Topology {
-    return (this.knownTopology ??= this.parts.topology.current);
+    return (this.knownTopology ??= this.deps.topology.current);
   }
 
   private get leaders(): readonly string[] {
@@ -111,7 +111,7 @@ export class TrackedKeys {
     if (this.keys.size >= LIMITS.maxTrackedKeys) this.dropOldest();
     const bytes = fromLatin1(key);
     const address = leaderOfKey(this.topology, bytes);
-    const known = this.parts.tell(address, { type: 'track', names: [bytes] }).then((isKnown) => {
+    const known = this.deps.tell(address, { type: 'track', names: [bytes] }).then((isKnown) => {
       tracked.known = undefined;
       if (!isKnown) this.invalidate([key]);
     });
@@ -135,7 +135,7 @@ export class TrackedKeys {
   private untrack(keys: readonly string[]): ReadonlyMap<Tracker, string[]> {
     const byAddress = new Map<string, Uint8Array[]>();
     for (const key of keys) addTo(byAddress, this.keys.get(key)?.address ?? '', fromLatin1(key));
-    for (const [address, names] of byAddress) void this.parts.tell(address, { type: 'untrack', names });
+    for (const [address, names] of byAddress) void this.deps.tell(address, { type: 'untrack', names });
     return this.take(keys);
   }
 
@@ -157,19 +157,19 @@ export class TrackedKeys {
     for (const tracker of this.trackers.keys()) tracker.onInvalid(undefined);
   }
 
-  private beginAnew(): void {
+  private restartFromScratch(): void {
     this.dropAll();
     if (this.broad.size > 0) void this.repeatPrefixes();
   }
 
   /** What they have read until all leaders know again, nobody may have watched. */
   private async repeatPrefixes(): Promise<void> {
-    await this.tellPrefixes();
+    await this.publishPrefixes();
     for (const tracker of this.broad) tracker.onInvalid(undefined);
   }
 
-  private async tellPrefixes(): Promise<void> {
-    const { tell, scheduler } = this.parts;
+  private async publishPrefixes(): Promise<void> {
+    const { tell, scheduler } = this.deps;
     const { leaders } = this;
     const names = [...new Set([...this.broad].flatMap(({ prefixes }) => prefixes))].map(fromLatin1);
     for (const address of this.told)

@@ -24,7 +24,7 @@ export interface Ticket {
 }
 
 /** The lines of a node as one node reaches them, over one link: what it says arrives in order. */
-export interface LineKeeper {
+export interface WaitQueueOwner {
   /** Joins the line, or says that the last turn has brought nothing. True: it is his turn. False: he has no place any more. */
   untilTurn(ticket: Ticket): Promise<boolean>;
   leave(id: number): void;
@@ -35,7 +35,7 @@ const TURN_MS = 1_000;
 /** In which all nodes hear of a take-over. */
 const GATHERING_MS = 100;
 
-interface Place {
+interface QueueEntry {
   readonly line: Line;
   readonly sinceMs: number;
   readonly from: { isLate: boolean };
@@ -43,7 +43,7 @@ interface Place {
   call: ((isTurn: boolean) => void) | undefined;
 }
 
-export class Lines {
+export class WaitQueues {
   private readonly watch: KeyWatch;
   private readonly scheduler: Scheduler;
   /** Those that several may stand in, by kind and key. None is empty. */
@@ -55,8 +55,8 @@ export class Lines {
   }
 
   /** For a link of another node, or for this one. With `close` all leave who have come that way. */
-  open(): LineKeeper & { close(): void } {
-    const places = new Map<number, Place>();
+  open(): WaitQueueOwner & { close(): void } {
+    const places = new Map<number, QueueEntry>();
     const from = { isLate: false };
     const onHeard = (): void => {
       if (!from.isLate) return;
@@ -101,11 +101,11 @@ class Line implements KeyWatcher {
   private readonly takes: boolean;
   private readonly onEmpty: () => void;
   /** Who has waited longest comes first. */
-  private readonly places: Place[] = [];
+  private readonly places: QueueEntry[] = [];
   /** There may be something that nobody has looked for. */
   private isDue = false;
   /** What the line waits for before it gives the next turn: the end of a turn, or, without a place, those who are on their way. */
-  private hold: { readonly place: Place | undefined; readonly cancel: () => void } | undefined;
+  private hold: { readonly place: QueueEntry | undefined; readonly cancel: () => void } | undefined;
 
   constructor(scheduler: Scheduler, takes: boolean, onEmpty: () => void) {
     this.scheduler = scheduler;
@@ -119,10 +119,10 @@ class Line implements KeyWatcher {
 
   onChanged(): undefined {
     this.isDue = true;
-    if (this.hold === undefined) this.scheduler.soon(() => this.maybeGiveTurn());
+    if (this.hold === undefined) this.scheduler.soon(() => this.maybeWakeWaiter());
   }
 
-  add(place: Place, isBack: boolean): void {
+  add(place: QueueEntry, isBack: boolean): void {
     const { places } = this;
     if (isBack && this.takes && places.length === 0) this.holdFor(undefined, GATHERING_MS);
     places.splice(places.findLastIndex(({ sinceMs }) => sinceMs <= place.sinceMs) + 1, 0, place);
@@ -130,12 +130,12 @@ class Line implements KeyWatcher {
     this.onChanged();
   }
 
-  onFoundNothing(place: Place): void {
+  onFoundNothing(place: QueueEntry): void {
     if (this.hold?.place === place) this.endHold();
-    this.maybeGiveTurn();
+    this.maybeWakeWaiter();
   }
 
-  remove(place: Place): void {
+  remove(place: QueueEntry): void {
     this.places.splice(this.places.indexOf(place), 1);
     place.call?.(false);
     if (this.places.length === 0) {
@@ -144,7 +144,7 @@ class Line implements KeyWatcher {
     } else if (this.hold?.place === place) this.passOn();
   }
 
-  private maybeGiveTurn(): void {
+  private maybeWakeWaiter(): void {
     if (!this.isDue || this.hold !== undefined) return;
     const place = this.places.find(({ call, from }) => call !== undefined && !from.isLate);
     if (place === undefined) return;
@@ -154,7 +154,7 @@ class Line implements KeyWatcher {
     place.call = undefined;
   }
 
-  private holdFor(place: Place | undefined, ms: number): void {
+  private holdFor(place: QueueEntry | undefined, ms: number): void {
     const cancel = this.scheduler.after(ms, () => {
       if (place !== undefined) place.from.isLate = true;
       this.passOn();

@@ -4,22 +4,22 @@
  * Nothing is asked while nothing happens.
  */
 import type { Scheduler } from '../../actors/runtime/scheduler.js';
-import { leaderOfKey, type Topology, type TopologyNews } from '../topology.js';
-import type { LineKeeper, Ticket } from './lines.js';
+import { leaderOfKey, type Topology, type TopologyUpdates } from '../topology.js';
+import type { WaitQueueOwner, Ticket } from './lines.js';
 
 /** `unsure`: the key could not be asked, and nothing is taken. */
 export type Finding<Result> = { readonly result: Result } | 'nothing' | 'unsure';
 
-export interface Wish<Result> extends Pick<Ticket, 'kind' | 'sinceMs'> {
+export interface WaitRequest<Result> extends Pick<Ticket, 'kind' | 'sinceMs'> {
   readonly keys: readonly Uint8Array[];
   /** Never rejects. Is not called again before it has resolved, nor after a result. */
   readonly take: (key: Uint8Array) => Promise<Finding<Result>>;
 }
 
-export interface WaitsParts {
-  readonly topology: Pick<TopologyNews, 'current' | 'listen'>;
+export interface WaitsDeps {
+  readonly topology: Pick<TopologyUpdates, 'current' | 'listen'>;
   /** The same for as long as the link to that client address stands; undefined while there is none. */
-  readonly keeperAt: (address: string) => LineKeeper | undefined;
+  readonly keeperAt: (address: string) => WaitQueueOwner | undefined;
   readonly scheduler: Scheduler;
 }
 
@@ -33,23 +33,23 @@ interface Stand {
   readonly wait: Wait<unknown>;
   readonly ticket: Ticket;
   readonly address: string;
-  keeper: LineKeeper | undefined;
+  keeper: WaitQueueOwner | undefined;
   isOver: boolean;
 }
 
 export class Waits {
-  private readonly parts: WaitsParts;
+  private readonly deps: WaitsDeps;
   private readonly stands = new Map<Wait<unknown>, readonly Stand[]>();
   /** Undefined when it has changed: it takes long to make. */
   private topology: Topology | undefined;
   private lastId = 0;
 
-  constructor(parts: WaitsParts) {
-    this.parts = parts;
-    parts.topology.listen(() => this.onTopology());
+  constructor(deps: WaitsDeps) {
+    this.deps = deps;
+    deps.topology.listen(() => this.onTopology());
   }
 
-  begin<Result>({ keys, kind, sinceMs, take }: Wish<Result>): Wait<Result> {
+  begin<Result>({ keys, kind, sinceMs, take }: WaitRequest<Result>): Wait<Result> {
     const wait: Wait<Result> = new OneWait(take, () => {
       this.stands.get(wait)?.forEach(leave);
       this.stands.delete(wait);
@@ -72,7 +72,7 @@ export class Waits {
   }
 
   private leaderOf(key: Uint8Array): string {
-    this.topology ??= this.parts.topology.current;
+    this.topology ??= this.deps.topology.current;
     return leaderOfKey(this.topology, key);
   }
 
@@ -86,11 +86,11 @@ export class Waits {
   private async standInLine(stand: Stand): Promise<void> {
     let { ticket } = stand;
     for (let pauses = 0; !stand.isOver;) {
-      stand.keeper = this.parts.keeperAt(stand.address);
+      stand.keeper = this.deps.keeperAt(stand.address);
       const isTurn = await stand.keeper?.untilTurn(ticket);
       if (isTurn === true || ++pauses > PAUSES_WITHOUT_LINE) {
         pauses = 0;
-        await this.takeTurn(stand);
+        await this.tryAfterWake(stand);
       } else {
         ticket = { ...ticket, isBack: true };
         await this.pause(stand);
@@ -99,12 +99,12 @@ export class Waits {
   }
 
   /** He keeps it until he knows: the line would rest on his word that there is nothing. */
-  private async takeTurn(stand: Stand): Promise<void> {
+  private async tryAfterWake(stand: Stand): Promise<void> {
     while (!stand.isOver && !(await stand.wait.tryWith(stand.ticket.key))) await this.pause(stand);
   }
 
   private async pause({ isOver }: Stand): Promise<void> {
-    if (!isOver) await new Promise<void>((resolve) => this.parts.scheduler.after(PAUSE_MS, resolve));
+    if (!isOver) await new Promise<void>((resolve) => this.deps.scheduler.after(PAUSE_MS, resolve));
   }
 }
 
@@ -125,14 +125,14 @@ export interface Wait<Result> {
 
 class OneWait<Result> implements Wait<Result> {
   readonly outcome: Promise<Result>;
-  private readonly take: Wish<Result>['take'];
+  private readonly take: WaitRequest<Result>['take'];
   private readonly onOver: () => void;
   private taking: Promise<Finding<Result>> | undefined;
   private ending: { readonly result: Result } | undefined;
   private isOver = false;
   private resolve: (result: Result) => void = () => undefined;
 
-  constructor(take: Wish<Result>['take'], onOver: () => void) {
+  constructor(take: WaitRequest<Result>['take'], onOver: () => void) {
     this.take = take;
     this.onOver = onOver;
     this.outcome = new Promise((resolve) => {

@@ -22,7 +22,7 @@ export const changeHash = {
   check(request) {
     const { key, change } = request;
     checkKey(key);
-    if (change.type === 'edit' || change.type === 'take-over')
+    if (change.type === 'edit' || change.type === 'rename')
       throw invalid(`a change of the kind ${change.type} is not for clients`);
     if (change.type === 'increment' && !isInt64(change.delta)) throw invalid('the increment must fit 64 bits');
     if (change.type === 'add' && parseDecimal(change.delta) === undefined) {
@@ -41,7 +41,7 @@ export const changeHash = {
     ),
   answeredBytes: () => 0,
   decide(keys, { key, change }) {
-    if (change.type === 'take-over')
+    if (change.type === 'rename')
       return { type: 'change-hash', count: 0, value: null, version: keys.renameHash(change.from, key) };
     const { result, version } = keys.editHash(
       key,
@@ -70,7 +70,7 @@ export function changedBytes(change: HashChange): readonly number[] {
       return change.names.map(({ length }) => length);
     case 'edit':
       return [...change.fields.map(fieldBytes), ...change.names.map(() => REMOVED_BYTES)];
-    case 'take-over':
+    case 'rename':
       return [];
     case 'increment':
     case 'add':
@@ -82,7 +82,7 @@ export function changedBytes(change: HashChange): readonly number[] {
 export function namesOf(change: HashChange): readonly Uint8Array[] {
   if (change.type === 'set') return change.fields.map(({ name }) => name);
   if (change.type === 'edit') return [...change.fields.map(({ name }) => name), ...change.names];
-  if (change.type === 'take-over') return [];
+  if (change.type === 'rename') return [];
   return change.type === 'remove' ? change.names : [change.name];
 }
 
@@ -108,7 +108,7 @@ export function applyChange(draft: ChangedFields, change: HashChange): Changed |
       for (const field of change.fields) draft.set(field);
       for (const name of change.names) draft.delete(name);
       return { count, value: null };
-    case 'take-over':
+    case 'rename':
       return { count, value: null };
     case 'remove':
       for (const name of change.names) if (draft.delete(name)) count++;

@@ -4,14 +4,14 @@ import {
   type ByteRange,
   checkKey,
   checkWhole,
-  type HashQuestion,
+  type FieldQuery,
   type ReadReply,
   rejected,
   wrongType,
 } from '../requests.js';
 import { SCAN_END } from '../hashes/buckets.js';
 import { bucketsFor, encodeAny, encodePage, encodeValues } from '../hashes/hash-answers.js';
-import { decodeQuestion, encodeQuestion } from '../hashes/hash-codec.js';
+import { decodeFieldQuery, encodeFieldQuery } from '../hashes/hash-codec.js';
 import { HashDraft } from '../hashes/hash-draft.js';
 import type { StoredHash } from '../hashes/hash-store.js';
 import type { KeyReadCommand } from './command.js';
@@ -74,7 +74,7 @@ export const get = {
   encode(writer, { key, range, hash }) {
     if (hash !== undefined) {
       writer.uint8(KIND['get-hash']).lengthAndBytes(key);
-      return encodeQuestion(writer, hash);
+      return encodeFieldQuery(writer, hash);
     }
     writer
       .uint8(KIND.get)
@@ -84,7 +84,7 @@ export const get = {
   },
   decode(reader, kind) {
     const key = reader.lengthAndBytes();
-    if (kind === KIND['get-hash']) return { type: 'get', key, hash: decodeQuestion(reader) };
+    if (kind === KIND['get-hash']) return { type: 'get', key, hash: decodeFieldQuery(reader) };
     if (reader.uint8() === 0) return { type: 'get', key };
     const first = Number(reader.int64());
     return { type: 'get', key, range: { first, last: Number(reader.int64()) } };
@@ -120,7 +120,7 @@ export const inspect = {
   decode: (reader) => ({ type: 'inspect', key: reader.lengthAndBytes() }),
 } satisfies KeyReadCommand<'inspect'>;
 
-function answerAbout(stored: StoredHash, question: Exclude<HashQuestion, { type: 'all' | 'any' }>): ReadReply {
+function answerAbout(stored: StoredHash, question: Exclude<FieldQuery, { type: 'all' | 'any' }>): ReadReply {
   const { version } = stored;
   if (question.type === 'some') {
     const [bucket = 0] = bucketsFor(stored, question);

@@ -18,7 +18,7 @@ type ChangeHash = Extract<KeyRequest, { readonly type: 'change-hash' }>;
 function* runsOf(requests: readonly KeyRequest[]): Generator<KeyRequest | readonly [ChangeHash, ...ChangeHash[]]> {
   let run: [ChangeHash, ...ChangeHash[]] | undefined;
   for (const request of requests) {
-    const isChange = request.type === 'change-hash' && request.change.type !== 'take-over';
+    const isChange = request.type === 'change-hash' && request.change.type !== 'rename';
     if (isChange && run !== undefined && isOfSame(run[0], request)) {
       run.push(request);
       continue;
@@ -39,7 +39,7 @@ const isRun = (
 ): part is readonly [ChangeHash, ...ChangeHash[]] => Array.isArray(part);
 
 /** Carries out what is known to be bounded. */
-export function carryOutAll(keys: Keyspace, requests: readonly KeyRequest[]): readonly KeyReply[] {
+export function executeAll(keys: Keyspace, requests: readonly KeyRequest[]): readonly KeyReply[] {
   const replies: KeyReply[] = [];
   for (const part of runsOf(requests)) {
     if (!isRun(part)) replies.push(keys.part(part));
@@ -91,7 +91,7 @@ export function costOfRuns(
   let [bytes, records, growth] = [0, 0, 0];
   for (const part of runsOf(requests)) {
     if (!isRun(part)) {
-      if (part.type === 'change-hash' && part.change.type === 'take-over') {
+      if (part.type === 'change-hash' && part.change.type === 'rename') {
         // A first record, as large as the changes before may have made it, and a signpost.
         const keyBytes = part.key.length + homeOf(store, part.change.from).length;
         bytes += 2 * recordBytes(RECORD_BUCKET, keyBytes, store.partition.table.layout.fragmentAboveBytes, true);

@@ -16,7 +16,7 @@ import {
   type SeenKey,
 } from '../requests.js';
 import type { Keyspace, RequestOf, WriteCommand } from './command.js';
-import { carryOutAll, costOfRuns } from './hash-runs.js';
+import { executeAll, costOfRuns } from './hash-runs.js';
 import { KEY_COMMAND_OF_KIND, keyCommandOf } from './key-commands.js';
 import { type Present, wallExpiry } from './write-options.js';
 
@@ -73,7 +73,7 @@ export const transaction = {
     if (!unchanged.every((seen) => isUnchanged(seen, keys.find(seen.key), keys.clockOffsetMs)))
       return { type: 'transaction', replies: null };
     // Replicas of release 0.2.0 may refuse a part for want of memory, and all have to decide alike.
-    const replies = cap.knowsCollections ? room.asPromised(() => carryOutAll(keys, all)) : carryOutAll(keys, all);
+    const replies = cap.knowsCollections ? room.asPromised(() => executeAll(keys, all)) : executeAll(keys, all);
     return { type: 'transaction', replies };
   },
   encode(writer, { unchanged, requests, script, atIndex, lastDeletes = EMPTY_BYTES, mayUseReserve }) {

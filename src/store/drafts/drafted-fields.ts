@@ -8,7 +8,7 @@ import type { Collection } from '../collection.js';
 import type { ChangedFields } from '../commands/change-hash.js';
 import { encodeFields, type Field, fieldBytes, fieldsIn } from '../hashes/fields.js';
 import { encodeAny, encodeValues, pageIn, pageOf, valuesIn } from '../hashes/hash-answers.js';
-import type { HashChange, HashQuestion, Shelf } from '../requests.js';
+import type { HashChange, FieldQuery, OpenCollectionCache } from '../requests.js';
 
 /** A collection as the store has it. */
 export interface StoredFields {
@@ -16,7 +16,7 @@ export interface StoredFields {
   readonly fieldCount: number;
   readonly valueBytes: number;
   readonly expiresAtMs: number;
-  answer(question: HashQuestion): Uint8Array | null;
+  answer(question: FieldQuery): Uint8Array | null;
 }
 
 interface KnownField {
@@ -26,7 +26,7 @@ interface KnownField {
   value: Uint8Array | undefined;
 }
 
-export class DraftedFields implements ChangedFields, Shelf {
+export class OverlayFields implements ChangedFields, OpenCollectionCache {
   readonly of: Collection;
   /** Undefined: it has begun in the draft. */
   readonly stored: StoredFields | undefined;
@@ -72,17 +72,17 @@ export class DraftedFields implements ChangedFields, Shelf {
   }
 
   /** As the store would (hashes/hash-answers.ts). */
-  answer(question: HashQuestion): Uint8Array | null {
+  answer(question: FieldQuery): Uint8Array | null {
     if (question.type !== 'fields') return this.answerAboutMany(question);
     this.readAhead(question.names);
     return encodeValues(question.names.map((name) => this.get(name)));
   }
 
-  private answerAboutMany(question: Exclude<HashQuestion, { type: 'fields' }>): Uint8Array | null {
+  private answerAboutMany(question: Exclude<FieldQuery, { type: 'fields' }>): Uint8Array | null {
     const { stored, of } = this;
     if (stored !== undefined && this.changeCount === 0) return stored.answer(question);
     const added = this.changed().flatMap(({ name, value, stored: old }) => (value && !old ? [{ name, value }] : []));
-    const ask = (asked: HashQuestion): Field[] => this.asTheyAre(fieldsIn(stored?.answer(asked) ?? EMPTY_BYTES));
+    const ask = (asked: FieldQuery): Field[] => this.asTheyAre(fieldsIn(stored?.answer(asked) ?? EMPTY_BYTES));
     switch (question.type) {
       case 'all':
         return encodeFields([...ask(question), ...added]);
@@ -101,8 +101,8 @@ export class DraftedFields implements ChangedFields, Shelf {
   }
 
   /** A new one with the same fields. */
-  copy(): DraftedFields {
-    const copy = new DraftedFields(this.of);
+  copy(): OverlayFields {
+    const copy = new OverlayFields(this.of);
     for (const field of fieldsIn(this.answer({ type: 'all', of: this.of }) ?? EMPTY_BYTES)) copy.set(field);
     return copy;
   }

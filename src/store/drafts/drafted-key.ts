@@ -17,18 +17,18 @@ import {
   type SeenKey,
   wrongTypeError,
 } from '../requests.js';
-import { DraftedFields } from './drafted-fields.js';
+import { OverlayFields } from './drafted-fields.js';
 
 /** What the keys have now. */
 export type ReadKey = (request: Extract<KeyRequest, { readonly type: 'get' | 'inspect' }>) => ReadReply;
 
-export class DraftedKey implements ValueKeys {
+export class OverlayKey implements ValueKeys {
   readonly seen: SeenKey;
   readonly timeMs: number;
   /** A draft has only wall-clock times: it reads and writes the store as a client does. */
   readonly clockOffsetMs = 0;
   /** A number: the length of the stored string, which nobody has read yet. Undefined: the key does not exist. */
-  content: Uint8Array | number | DraftedFields | undefined;
+  content: Uint8Array | number | OverlayFields | undefined;
   /** Infinity: never. */
   expiresAtMs = Infinity;
   /** A write was asked for, whether it has changed something or not. */
@@ -62,7 +62,7 @@ export class DraftedKey implements ValueKeys {
     this.content =
       fieldCount === undefined
         ? valueBytes
-        : new DraftedFields(of, {
+        : new OverlayFields(of, {
             key,
             fieldCount,
             valueBytes,
@@ -72,8 +72,8 @@ export class DraftedKey implements ValueKeys {
   }
 
   /** Undefined: it has no collection. */
-  get fields(): DraftedFields | undefined {
-    return this.content instanceof DraftedFields ? this.content : undefined;
+  get fields(): OverlayFields | undefined {
+    return this.content instanceof OverlayFields ? this.content : undefined;
   }
 
   get hasChanged(): boolean {
@@ -94,7 +94,7 @@ export class DraftedKey implements ValueKeys {
     const { content = 0 } = this;
     return typeof content === 'number'
       ? content
-      : content instanceof DraftedFields
+      : content instanceof OverlayFields
         ? content.valueBytes
         : content.length;
   }
@@ -135,7 +135,7 @@ export class DraftedKey implements ValueKeys {
     return this.find();
   }
 
-  put(key: Uint8Array, content: Uint8Array | DraftedFields, expiresAtMs: number): number {
+  put(key: Uint8Array, content: Uint8Array | OverlayFields, expiresAtMs: number): number {
     checkKey(key);
     this.content = content;
     this.expiresAtMs = expiresAtMs;

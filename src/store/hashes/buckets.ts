@@ -22,7 +22,7 @@ export function parentOf(bucket: number): number {
 }
 
 /** Where a scan comes by a field. */
-export function scanPlaceOf(tag: number): number {
+export function scanPositionOf(tag: number): number {
   let bits = tag;
   bits = ((bits >>> 1) & 0x55555555) | ((bits & 0x55555555) << 1);
   bits = ((bits >>> 2) & 0x33333333) | ((bits & 0x33333333) << 2);
@@ -39,11 +39,11 @@ export interface Stretch {
 
 /** The bucket that a scan is in at `place`. */
 export function stretchAt(place: number, count: number): Stretch {
-  const bucket = bucketOf(scanPlaceOf(place | 0), count);
+  const bucket = bucketOf(scanPositionOf(place | 0), count);
   const half = highestBit(count);
   const isSplit = bucket >= half || bucket < count - half;
   const width = SCAN_END / (isSplit ? 2 * half : half);
-  return { bucket, end: scanPlaceOf(bucket) + width };
+  return { bucket, end: scanPositionOf(bucket) + width };
 }
 
 function highestBit(value: number): number {

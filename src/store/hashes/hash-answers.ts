@@ -12,8 +12,8 @@ import { ByteSlab } from '../../base/bytes.js';
 import { LIMITS } from '../../base/limits.js';
 import { type Collection, collectionNumber, collectionOf } from '../collection.js';
 import { copyBytes, varintBytes, writeVarint } from '../record.js';
-import type { HashQuestion } from '../requests.js';
-import { bucketOf, scanPlaceOf, SCAN_END, stretchAt } from './buckets.js';
+import type { FieldQuery } from '../requests.js';
+import { bucketOf, scanPositionOf, SCAN_END, stretchAt } from './buckets.js';
 import { type Field, FieldCursor, fieldsIn } from './fields.js';
 import { type BucketSource, BucketMissing, type HashCounts } from './hash-draft.js';
 
@@ -42,7 +42,7 @@ export function encodeValues(values: readonly (Uint8Array | undefined)[]): Uint8
 }
 
 /** The buckets that an answer is made of; of a page, the first, since it may end there. */
-export function bucketsFor(hash: BucketSource & HashCounts, question: HashQuestion): Iterable<number> {
+export function bucketsFor(hash: BucketSource & HashCounts, question: FieldQuery): Iterable<number> {
   switch (question.type) {
     case 'fields':
       return new Set(question.names.map((name) => bucketOf(hash.tagOf(name), hash.buckets)));
@@ -100,7 +100,7 @@ export function encodePage(hash: BucketSource & HashCounts, from: number, limit:
     const cursor = new FieldCursor(fields);
     while (cursor.next()) {
       // What comes before has been on an earlier page, when there were more buckets.
-      if (isFirst && from > 0 && scanPlaceOf(hash.tagOf(cursor.name)) < from) continue;
+      if (isFirst && from > 0 && scanPositionOf(hash.tagOf(cursor.name)) < from) continue;
       writer.raw(fields.subarray(cursor.start, cursor.end));
       count++;
     }

@@ -3,11 +3,11 @@ import { type ByteReader, MalformedBytes } from '../../base/byte-reader.js';
 import type { ByteWriter } from '../../base/byte-writer.js';
 import { fromLatin1, toLatin1 } from '../../base/bytes.js';
 import { type Collection, collectionNumber, COLLECTIONS } from '../collection.js';
-import type { HashChange, HashQuestion } from '../requests.js';
+import type { HashChange, FieldQuery } from '../requests.js';
 import type { Field } from './fields.js';
 
 /** In logs: none is ever changed, or given to another. */
-const CHANGE = { set: 1, 'set-new': 2, remove: 3, increment: 4, add: 5, edit: 6, 'take-over': 7 } as const;
+const CHANGE = { set: 1, 'set-new': 2, remove: 3, increment: 4, add: 5, edit: 6, rename: 7 } as const;
 const QUESTION = { fields: 1, all: 2, page: 3, any: 4, some: 5 } as const;
 
 /** Stands before what is about another collection than a hash: its number is added. */
@@ -36,8 +36,8 @@ export function encodeChange(writer: ByteWriter, change: HashChange): void {
     case 'edit':
       writeFields(writer.uint8(CHANGE.edit), change.fields);
       return writeNames(writer, change.names);
-    case 'take-over':
-      writer.uint8(CHANGE['take-over']).lengthAndBytes(change.from);
+    case 'rename':
+      writer.uint8(CHANGE.rename).lengthAndBytes(change.from);
       return;
     case 'remove':
       writer.uint8(CHANGE.remove);
@@ -67,8 +67,8 @@ function decodeChangeOfHash(reader: ByteReader): HashChange {
     }
     case CHANGE.edit:
       return { type: 'edit', fields: readFields(reader), names: readNames(reader) };
-    case CHANGE['take-over']:
-      return { type: 'take-over', from: reader.lengthAndBytes() };
+    case CHANGE.rename:
+      return { type: 'rename', from: reader.lengthAndBytes() };
     case CHANGE.remove:
       return { type: 'remove', names: readNames(reader) };
     case CHANGE.increment: {
@@ -84,7 +84,7 @@ function decodeChangeOfHash(reader: ByteReader): HashChange {
   }
 }
 
-export function encodeQuestion(writer: ByteWriter, question: HashQuestion): void {
+export function encodeFieldQuery(writer: ByteWriter, question: FieldQuery): void {
   encodeOf(writer, question);
   writer.uint8(QUESTION[question.type]);
   if (question.type === 'fields') writeNames(writer, question.names);
@@ -93,13 +93,13 @@ export function encodeQuestion(writer: ByteWriter, question: HashQuestion): void
 }
 
 /** Names are views of what is read. @throws MalformedBytes */
-export function decodeQuestion(reader: ByteReader): HashQuestion {
+export function decodeFieldQuery(reader: ByteReader): FieldQuery {
   const of = decodeOf(reader);
   const question = decodeQuestionOfHash(reader);
   return of === undefined ? question : { ...question, of };
 }
 
-function decodeQuestionOfHash(reader: ByteReader): HashQuestion {
+function decodeQuestionOfHash(reader: ByteReader): FieldQuery {
   const kind = reader.uint8();
   switch (kind) {
     case QUESTION.fields:

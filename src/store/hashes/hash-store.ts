@@ -15,7 +15,7 @@ import type { MemoryCap } from '../reclaim/memory-cap.js';
 import type { PartitionStore } from '../partition-store.js';
 import type { Placement } from '../placement.js';
 import { RECORD_BUCKET, RECORD_HASH, RECORD_HASH_HEAD, recordBytes, RecordRefs, RecordView } from '../record.js';
-import type { Room } from '../reclaim/making-room.js';
+import type { SpaceAllocator } from '../reclaim/making-room.js';
 import type { Values } from '../values.js';
 import {
   BucketRecords,
@@ -30,12 +30,12 @@ import { FieldCursor } from './fields.js';
 import { type BucketSource, type HashCounts, HashDraft, SMALL_BUCKETS, weightOf } from './hash-draft.js';
 import { decodeHashHead, encodeHashHead, type HashHead, NO_PIECES } from './hash-head.js';
 
-export interface HashStoreParts {
+export interface HashStoreDeps {
   readonly partition: PartitionStore;
   readonly commands: LocationCommands;
   readonly cap: MemoryCap;
   readonly placement: Placement;
-  readonly room: Room;
+  readonly room: SpaceAllocator;
   readonly values: Values;
 }
 
@@ -194,23 +194,23 @@ export interface HashPlan {
 }
 
 export class HashStore {
-  private readonly parts: HashStoreParts;
+  private readonly deps: HashStoreDeps;
   private readonly refs = new RecordRefs();
   private readonly ended = new RecordRefs();
 
-  constructor(parts: HashStoreParts) {
-    this.parts = parts;
+  constructor(deps: HashStoreDeps) {
+    this.deps = deps;
   }
 
   /** The hash whose first record is `partition.found`. */
   found(key: Uint8Array): StoredHash {
-    const { partition } = this.parts;
+    const { partition } = this.deps;
     return new StoredHash(partition, key, partition.found);
   }
 
   /** A draft of what the key has now, or of a new hash. @param steps as `stepsFor` tells */
   draft(key: Uint8Array, before: StoredHash | undefined, steps: number): HashDraft {
-    const { partition } = this.parts;
+    const { partition } = this.deps;
     const bucketBytes = bucketBytesFor(partition.table.layout, before?.head?.home ?? key);
     return new HashDraft(
       before ?? new NoHash(partition),
@@ -222,12 +222,12 @@ export class HashStore {
 
   /** Whether it is written in the forms of cluster version 5. One that is beyond what there was before says so itself. */
   private hasAnySize(hash: StoredHash | undefined): boolean {
-    return this.parts.cap.knowsCollections || (hash?.valueBytes ?? 0) > LIMITS.maxValueBytes;
+    return this.deps.cap.knowsCollections || (hash?.valueBytes ?? 0) > LIMITS.maxValueBytes;
   }
 
   /** What `rename` writes, at most, of the collection whose first record is `partition.found`. */
   renamingBytes(from: Uint8Array, to: Uint8Array): number {
-    const { valueBytes } = this.parts.partition.found;
+    const { valueBytes } = this.deps.partition.found;
     const { records, head } = this.found(from);
     if (records === undefined) return recordBytes(RECORD_HASH, to.length, valueBytes, true);
     const homeBytes = records.home.length;
@@ -239,7 +239,7 @@ export class HashStore {
 
   /** Writes the first record at `location` under another key, and of a large collection its signpost. @param bytes as `renamingBytes` tells; there is room for them */
   rename(location: Location, key: Uint8Array, version: number, bytes: number): void {
-    const { partition, commands, placement, values } = this.parts;
+    const { partition, commands, placement, values } = this.deps;
     const view = new RecordView();
     partition.readAt(location, view);
     const { kind, expiresAtMs, number } = view;
@@ -272,7 +272,7 @@ export class HashStore {
    * @throws DcacheError VALUE_TOO_LARGE, STORE_FULL
    */
   makeSpace(key: Uint8Array, before: StoredHash | undefined, draft: HashDraft, nowMs: number): HashPlan | undefined {
-    const { partition, room } = this.parts;
+    const { partition, room } = this.deps;
     if (draft.valueBytes > LIMITS.maxValueBytes && !this.hasAnySize(before)) {
       throw tooLarge(`the hash would have ${draft.valueBytes} bytes, at most ${LIMITS.maxValueBytes} are allowed`);
     }
@@ -297,7 +297,7 @@ export class HashStore {
     version: number,
     of: Collection,
   ): void {
-    const { commands } = this.parts;
+    const { commands } = this.deps;
     commands.together(plan.bytes, () => {
       const [only] = plan.buckets;
       if (plan.isSmall && only !== undefined) this.put(RECORD_HASH, key, before, only.fields, version, 0, of);
@@ -313,7 +313,7 @@ export class HashStore {
     version: number,
     of: Collection,
   ): void {
-    const { partition, values } = this.parts;
+    const { partition, values } = this.deps;
     const old = before?.head;
     const [run, home] = [old?.run ?? values.nextRun(), old?.home];
     const records = before?.records ?? new BucketRecords(partition, key, { run, home, buckets: 0, pieces: NO_PIECES });
@@ -342,7 +342,7 @@ export class HashStore {
 
   /** Returns by how much the records of buckets take more now. */
   private putPiece(records: BucketRecords, number: number, value: Uint8Array): number {
-    const { partition, commands, placement } = this.parts;
+    const { partition, commands, placement } = this.deps;
     const { home, run } = records;
     const size = recordBytes(RECORD_BUCKET, home.length, value.length, false);
     const to = partition.append(placement.place('write', size), RECORD_BUCKET, home, value, run, 0, number, size);
@@ -359,7 +359,7 @@ export class HashStore {
   private endPiece(records: BucketRecords, number: number): number {
     const location = records.find(number);
     if (location === 0) return 0;
-    const { sizeBytes } = this.parts.partition.found;
+    const { sizeBytes } = this.deps.partition.found;
     this.ended.add(records.tagOf(number), location, sizeBytes);
     return sizeBytes;
   }
@@ -374,7 +374,7 @@ export class HashStore {
     storedBytes: number,
     of: Collection,
   ): void {
-    const { partition, placement, values } = this.parts;
+    const { partition, placement, values } = this.deps;
     const expiresAtMs = before?.expiresAtMs ?? 0;
     const tag = partition.keyTag(key);
     const size = recordBytes(kind, key.length, value.length, expiresAtMs > 0);
@@ -400,7 +400,7 @@ export class HashStore {
 
   private plan(key: Uint8Array, before: StoredHash | undefined, draft: HashDraft): HashPlan {
     const home = before?.head?.home;
-    const pieceBytes = pieceBytesFor(this.parts.partition.table.layout, home ?? key);
+    const pieceBytes = pieceBytesFor(this.deps.partition.table.layout, home ?? key);
     const keyBytes = Math.max(key.length, home?.length ?? 0);
     const hasAnySize = this.hasAnySize(before);
     const buckets: PlannedBucket[] = [];

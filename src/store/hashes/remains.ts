@@ -10,7 +10,7 @@ import { type Location, locationAt, segmentOf } from '../layout.js';
 import type { LocationCommands } from '../location-commands.js';
 import type { PartitionStore } from '../partition-store.js';
 import type { Placement } from '../placement.js';
-import { RECORD_BUCKET, RECORD_REMAINS, recordBytes, RecordRefs, RecordView } from '../record.js';
+import { RECORD_BUCKET, RECORD_LAZY_FREE, recordBytes, RecordRefs, RecordView } from '../record.js';
 import { HEADS } from '../segment.js';
 import { BucketRecords, pieceCountIn, SIGNPOST } from './bucket-records.js';
 import { decodeHashHead } from './hash-head.js';
@@ -33,7 +33,7 @@ interface Clearing {
   records?: BucketRecords;
 }
 
-export class Remains {
+export class LazyFree {
   private readonly store: PartitionStore;
   private readonly commands: LocationCommands;
   private readonly placement: Placement;
@@ -78,7 +78,7 @@ export class Remains {
   /** Whether the remains of the head in `view` can be written under the memory cap. */
   hasPlaceFor(view: RecordView): boolean {
     const size = sizeFor(view);
-    return this.placement.roomBytes('write') >= size || this.placement.canPlace('move', size);
+    return this.placement.availableBytes('write') >= size || this.placement.canPlace('move', size);
   }
 
   /** Writes the remains of the head in `view`, which ends in the same step. They may take what is kept free for cleaning, since they free much more. */
@@ -86,9 +86,9 @@ export class Remains {
     const { placement } = this;
     const [key, value, size] = [view.key().slice(), view.value().slice(), sizeFor(view)];
     this.note(tag, view);
-    const head = HEADS.find((each) => placement.roomBytes(each) >= size) ?? 'move';
+    const head = HEADS.find((each) => placement.availableBytes(each) >= size) ?? 'move';
     const segment = placement.place(head, size);
-    const to = this.store.append(segment, RECORD_REMAINS, key, value, view.version, LONG_OVER_MS, 0, size);
+    const to = this.store.append(segment, RECORD_LAZY_FREE, key, value, view.version, LONG_OVER_MS, 0, size);
     this.commands.put(to, tag, NO_REFS);
   }
 
@@ -153,7 +153,7 @@ export class Remains {
     for (let location = store.index.first(tag); location !== 0; location = store.index.next(tag)) {
       if (!store.isReadable(location)) continue;
       store.readAt(location, view);
-      if (view.kind === RECORD_REMAINS && decodeHeadValue(view).version === run) return location;
+      if (view.kind === RECORD_LAZY_FREE && decodeHeadValue(view).version === run) return location;
     }
     if (this.isHere(clearing, tag)) this.clearings.delete(run);
     return 0;
@@ -192,5 +192,5 @@ export class Remains {
 }
 
 function sizeFor({ keyStart, keyEnd, valueBytes }: RecordView): number {
-  return recordBytes(RECORD_REMAINS, keyEnd - keyStart, valueBytes, true);
+  return recordBytes(RECORD_LAZY_FREE, keyEnd - keyStart, valueBytes, true);
 }

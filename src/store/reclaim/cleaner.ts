@@ -193,7 +193,7 @@ export class Cleaner {
   }
 
   private fitsBelow({ number, liveBytes, sizeBytes }: Segment): boolean {
-    if (this.placement.headOf('move') < number && this.placement.roomBytes('move') >= liveBytes) return true;
+    if (this.placement.headOf('move') < number && this.placement.availableBytes('move') >= liveBytes) return true;
     const { table } = this.store;
     const lowest = table.lowestFree(sizeBytes);
     // Where none may be opened, moves would go to the segment for writes, wherever that is.

@@ -34,7 +34,7 @@ import {
   RECORD_HASH,
   RECORD_HASH_HEAD,
   RECORD_HEAD,
-  RECORD_REMAINS,
+  RECORD_LAZY_FREE,
   RecordView,
 } from '../record.js';
 import type { Segment } from '../segment.js';
@@ -56,7 +56,7 @@ const NO_NUMBERS: ReadonlySet<number> = new Set();
 /** A segment of which values have been ended by `ttl` is emptied if they made up at least this part of it. */
 const WORTH_EMPTYING_SHARE = 1 / 8;
 
-export interface EvictorParts {
+export interface EvictorDeps {
   readonly partition: PartitionStore;
   readonly commands: LocationCommands;
   readonly cap: MemoryCap;
@@ -93,7 +93,7 @@ export class Evictor {
   private offset = 0;
   private evictedTotal = 0;
 
-  constructor({ partition, commands, cap, placement, cleaner, values, partialDeletes }: EvictorParts) {
+  constructor({ partition, commands, cap, placement, cleaner, values, partialDeletes }: EvictorDeps) {
     this.store = partition;
     this.lasting = new LastingSegments(partition.table);
     this.commands = commands;
@@ -302,8 +302,8 @@ export class Evictor {
     for (let offset = 0; offset < segment.length; offset += this.view.sizeBytes) {
       this.view.read(segment.bytes, offset);
       if (this.view.expiresAtMs === 0 || !segment.isLive(offset)) continue;
-      hasRemains ||= this.view.kind === RECORD_REMAINS;
-      if (this.view.kind === RECORD_REMAINS) continue;
+      hasRemains ||= this.view.kind === RECORD_LAZY_FREE;
+      if (this.view.kind === RECORD_LAZY_FREE) continue;
       this.evictedTotal++;
       const location = locationAt(segment.number, offset);
       freed += this.partialDeletes.end(this.store.tagOf(this.view), location, this.view, 'evict');
@@ -419,7 +419,7 @@ export class Evictor {
    */
   private isEndable(view: RecordView): boolean {
     if (view.kind === RECORD_BUCKET) return headOver(this.store, view) !== 0 || this.store.unsettled === 0;
-    return view.kind === RECORD_HEAD ? this.values.isWhole(view) : view.kind !== RECORD_REMAINS;
+    return view.kind === RECORD_HEAD ? this.values.isWhole(view) : view.kind !== RECORD_LAZY_FREE;
   }
 
   /** Whether the record in `view` is of a collection without a time to live. */

@@ -6,11 +6,11 @@
  * stand-in has the soonest expiries of segments whose bytes are elsewhere as well: `wantedElsewhere` says which of them is to be fetched, and
  * until it is here they are left out. A large value of which a part is elsewhere is ended piece by piece.
  */
-import type { Remains } from '../hashes/remains.js';
+import type { LazyFree } from '../hashes/remains.js';
 import { type Location, locationAt, offsetOf, segmentOf } from '../layout.js';
 import type { RemoveReason } from '../location-commands.js';
 import type { PartitionStore } from '../partition-store.js';
-import { RECORD_HASH_HEAD, RECORD_REMAINS, RecordView } from '../record.js';
+import { RECORD_HASH_HEAD, RECORD_LAZY_FREE, RecordView } from '../record.js';
 import type { Segment } from '../segment.js';
 import type { Values } from '../values.js';
 
@@ -22,7 +22,7 @@ const REMAINS_AGAIN_MS = 1_000;
 export class Expirer {
   private readonly store: PartitionStore;
   private readonly partialDeletes: PartialDeletes;
-  private readonly remains: Remains;
+  private readonly remains: LazyFree;
   private readonly view = new RecordView();
   /** Segment being read, by number and serial. The number stays when it is done: the search goes on from there. */
   private segmentNumber = 0;
@@ -31,7 +31,7 @@ export class Expirer {
   private offset = 0;
   private soonestMs = Infinity;
 
-  constructor(store: PartitionStore, partialDeletes: PartialDeletes, remains: Remains) {
+  constructor(store: PartitionStore, partialDeletes: PartialDeletes, remains: LazyFree) {
     this.remains = remains;
     this.store = store;
     this.partialDeletes = partialDeletes;
@@ -47,7 +47,7 @@ export class Expirer {
   }
 
   /** What has been read through may hold something that is over now. */
-  beginAnew(): void {
+  restartFromScratch(): void {
     this.segmentSerial = 0;
   }
 
@@ -107,7 +107,7 @@ export class Expirer {
             this.segmentSerial = 0;
             return freed;
           }
-          if (view.kind === RECORD_REMAINS) {
+          if (view.kind === RECORD_LAZY_FREE) {
             this.remains.note(this.store.tagOf(view), view);
             this.soonestMs = Math.min(this.soonestMs, nowMs + REMAINS_AGAIN_MS);
             continue;
@@ -146,7 +146,7 @@ export class Expirer {
     const { limit } = this.store.table;
     const first = Math.min(this.segmentNumber + 1, limit);
     let soonest = Infinity;
-    let hasFlushed = this.partialDeletes.isUnderWay;
+    let hasFlushed = this.partialDeletes.isInProgress;
     for (let step = 0; step < limit; step++) {
       const number = (first + step) % limit;
       const segment = this.store.table.maybe(number);
@@ -222,7 +222,7 @@ export class PartialDeletes {
     return freed;
   }
 
-  get isUnderWay(): boolean {
+  get isInProgress(): boolean {
     return this.begun.length > 0;
   }
 

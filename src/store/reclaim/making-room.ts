@@ -20,7 +20,7 @@ const MIN_DESCENT_BYTES = 64 * 1024;
 const MAX_CLEANINGS = 32;
 
 /** The parts of a store that making room takes. */
-export interface RoomParts {
+export interface SpaceAllocatorDeps {
   readonly partition: PartitionStore;
   readonly cap: MemoryCap;
   readonly placement: Placement;
@@ -30,22 +30,22 @@ export interface RoomParts {
   readonly evictor: Evictor;
 }
 
-export class Room {
-  private readonly parts: RoomParts;
+export class SpaceAllocator {
+  private readonly deps: SpaceAllocatorDeps;
   /** Writes are under way that have been let through together. */
   private isPromised = false;
 
-  constructor(parts: RoomParts) {
-    this.parts = parts;
+  constructor(deps: SpaceAllocatorDeps) {
+    this.deps = deps;
   }
 
   /** Sees to it that a value of `totalBytes` for `key` may be added to what is live. */
   admit(totalBytes: number, tag: number, key: Uint8Array, nowMs: number): void {
-    const { partition, cap, values } = this.parts;
+    const { partition, cap, values } = this.deps;
     if (!cap.isLimited || this.isPromised) return;
     const limit = cap.liveLimitBytes;
     if (partition.table.liveBytes + totalBytes <= limit) return;
-    this.parts.expirer.step(nowMs, EXPIRY_FOR_ROOM_BYTES);
+    this.deps.expirer.step(nowMs, EXPIRY_FOR_ROOM_BYTES);
     const old = partition.find(tag, key, 0, key.length);
     const oldExpires = partition.found.expiresAtMs > 0;
     const oldBytes = old === 0 ? 0 : values.storedBytes(tag, old, partition.found);
@@ -54,7 +54,7 @@ export class Room {
 
   /** Sees to it that what is live may grow by `bytes`. */
   admitGrowth(bytes: number, nowMs: number): void {
-    const { partition, cap, expirer } = this.parts;
+    const { partition, cap, expirer } = this.deps;
     if (!cap.isLimited || this.isPromised || partition.table.liveBytes + bytes <= cap.liveLimitBytes) return;
     expirer.step(nowMs, EXPIRY_FOR_ROOM_BYTES);
     this.makeWay(bytes, bytes, 0);
@@ -62,7 +62,7 @@ export class Room {
 
   /** As `admitGrowth`, but where no room can be made, live records may exceed their limit by the reserve for consumers. */
   admitConsumerGrowth(bytes: number, nowMs: number): void {
-    const { partition, cap } = this.parts;
+    const { partition, cap } = this.deps;
     try {
       this.admitGrowth(bytes, nowMs);
     } catch (error) {
@@ -73,7 +73,7 @@ export class Room {
 
   /** @param goesBytes of what never ends by itself, and goes with the write that this is for */
   private makeWay(growth: number, neededBytes: number, goesBytes: number): void {
-    const { partition, cap, values } = this.parts;
+    const { partition, cap, values } = this.deps;
     const limit = cap.liveLimitBytes;
     if (growth <= 0) return;
     const enough = Math.max(limit, partition.table.liveBytes) - growth;
@@ -89,7 +89,7 @@ export class Room {
   /** Ends values until at most `limit` bytes are live, `budgetBytes` are spent or nothing is left to end. */
   evictTo(limit: number, budgetBytes: number): void {
     let freed = 0;
-    while (this.parts.partition.table.liveBytes > limit && freed < budgetBytes) {
+    while (this.deps.partition.table.liveBytes > limit && freed < budgetBytes) {
       const bytes = this.evict();
       if (bytes === 0) return;
       freed += bytes;
@@ -103,7 +103,7 @@ export class Room {
    * @param isLastResort no other partition of this node has anything to end.
    */
   evictBytes(budgetBytes: number, isLastResort: boolean): number {
-    const { cleaner, partition } = this.parts;
+    const { cleaner, partition } = this.deps;
     const { layout, writtenBytes } = partition.table;
     const mostMoved = cleaner.movedBytes + layout.sizeAtBytes(writtenBytes);
     let freed = 0;
@@ -112,20 +112,20 @@ export class Room {
       if (bytes === 0) break;
       freed += bytes;
     }
-    return freed + this.parts.evictor.finishSegment(freed, mostMoved - cleaner.movedBytes);
+    return freed + this.deps.evictor.finishSegment(freed, mostMoved - cleaner.movedBytes);
   }
 
   private evict(isLastResort = false, mostTouched?: number): number {
     // Nothing that is still good goes while there is something that has ended.
-    const { remains } = this.parts.values;
+    const { remains } = this.deps.values;
     if (remains.isDue) return Math.max(1, remains.step(EXPIRY_FOR_ROOM_BYTES));
-    switch (this.parts.cap.policy) {
+    switch (this.deps.cap.policy) {
       case 'noeviction':
         return 0;
       case 'lru':
-        return this.parts.evictor.evictColdest(isLastResort, mostTouched);
+        return this.deps.evictor.evictColdest(isLastResort, mostTouched);
       case 'ttl':
-        return this.parts.evictor.evictSoonest(isLastResort);
+        return this.deps.evictor.evictSoonest(isLastResort);
     }
   }
 
@@ -133,9 +133,9 @@ export class Room {
   makeSpace(sizeBytes: number): void {
     let cleanings = 0;
     let freed = 0;
-    while (!this.parts.placement.canPlace('write', sizeBytes)) {
-      if (cleanings++ < MAX_CLEANINGS && this.parts.cleaner.cleanOne()) continue;
-      if (this.isPromised && this.parts.partition.table.lowestFree(sizeBytes) !== 0) return;
+    while (!this.deps.placement.canPlace('write', sizeBytes)) {
+      if (cleanings++ < MAX_CLEANINGS && this.deps.cleaner.cleanOne()) continue;
+      if (this.isPromised && this.deps.partition.table.lowestFree(sizeBytes) !== 0) return;
       const bytes = this.evict();
       if (bytes === 0) throw this.fullError(sizeBytes);
       freed += bytes;
@@ -148,7 +148,7 @@ export class Room {
    * @param largestBytes of one of them
    */
   makeSpaceForAll(bytes: number, largestBytes: number): void {
-    const { partition, placement, cap } = this.parts;
+    const { partition, placement, cap } = this.deps;
     const segmentBytes = partition.table.layout.largestBytes;
     // One segment for all of them might be much larger than what was promised.
     if (this.isPromised && cap.isLimited && partition.table.limit + bytes / PAGE_BYTES < MAX_SEGMENTS) return;
@@ -162,21 +162,21 @@ export class Room {
       partition.table.limit + segments <= MAX_SEGMENTS && cap.mayOpen(segments * segmentBytes, false);
     let cleanings = 0;
     while (!canPlaceAll()) {
-      if (cleanings++ < MAX_CLEANINGS && this.parts.cleaner.cleanOne()) continue;
+      if (cleanings++ < MAX_CLEANINGS && this.deps.cleaner.cleanOne()) continue;
       if (this.evict() === 0) throw this.fullError(bytes);
     }
   }
 
   /** Before `asPromised`: sees to it that records of about `bytes` can be written. @param largestBytes of one value among them, at most */
   promise(bytes: number, largestBytes: number): void {
-    const { partition, placement, cap, cleaner } = this.parts;
+    const { partition, placement, cap, cleaner } = this.deps;
     if (!cap.isLimited) return;
     const { layout } = partition.table;
     const forLargest = layout.sizeBytes(layout.firstOfSize(Math.min(largestBytes, layout.largestBytes)));
     // The last record may open a segment of its own, and cleaning needs all of what is held back for it.
     const neededBytes = bytes + Math.max(forLargest, layout.sizeAtBytes(cap.maxBytes));
     let [cleanings, freed] = [0, 0];
-    while (placement.roomBytes('write') < bytes && !cap.mayOpen(neededBytes, false)) {
+    while (placement.availableBytes('write') < bytes && !cap.mayOpen(neededBytes, false)) {
       if (cleanings++ < MAX_CLEANINGS && cleaner.cleanOne()) continue;
       const ended = this.evict();
       if (ended === 0) throw this.fullError(bytes);
@@ -196,7 +196,7 @@ export class Room {
   }
 
   private fullError(neededBytes: number): DcacheError {
-    const { cap } = this.parts;
+    const { cap } = this.deps;
     if (!cap.isLimited) return new DcacheError('STORE_FULL', `all ${MAX_SEGMENTS} segments of the store are in use`);
     return new DcacheError(
       'STORE_FULL',

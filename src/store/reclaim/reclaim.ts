@@ -12,7 +12,7 @@ import type { Cleaner } from './cleaner.js';
 import type { Evictor } from './evictor.js';
 import type { Expirer } from './expirer.js';
 import type { MemoryCap } from './memory-cap.js';
-import type { Room } from './making-room.js';
+import type { SpaceAllocator } from './making-room.js';
 
 /** Of a segment that is cleaned for the memory alone. */
 const MIN_RELIEF_SHARE = 1 / 32;
@@ -37,19 +37,19 @@ export interface ReliefTerms {
   readonly onlyCleans?: boolean;
 }
 
-export interface ReclaimParts {
+export interface ReclaimDeps {
   readonly cap: MemoryCap;
   readonly cleaner: Cleaner;
   readonly expirer: Expirer;
   readonly evictor: Evictor;
-  readonly room: Room;
+  readonly room: SpaceAllocator;
 }
 
 export class Reclaim {
-  private readonly parts: ReclaimParts;
+  private readonly deps: ReclaimDeps;
 
-  constructor(parts: ReclaimParts) {
-    this.parts = parts;
+  constructor(deps: ReclaimDeps) {
+    this.deps = deps;
   }
 
   /** Does about `budgetBytes` of work with what is here. False if nothing is to be gained by it. */
@@ -58,7 +58,7 @@ export class Reclaim {
     budgetBytes: number,
     { isLastResort = false, isForMembers = false, onlyCleans = false }: ReliefTerms,
   ): boolean {
-    const { cap, cleaner, expirer, room } = this.parts;
+    const { cap, cleaner, expirer, room } = this.deps;
     if (expirer.step(nowMs, budgetBytes) > 0) return true;
     if (cleaner.relieve(budgetBytes, this.minDeadShare, isForMembers)) return true;
     if (onlyCleans) return false;
@@ -72,7 +72,7 @@ export class Reclaim {
    * @param mayEmpty whether there is room to move records to.
    */
   wantedElsewhere(nowMs: number, isLastResort: boolean, mayEmpty: boolean): WantedSegment | undefined {
-    const { cap, cleaner, expirer, evictor } = this.parts;
+    const { cap, cleaner, expirer, evictor } = this.deps;
     const expired = expirer.wantedElsewhere(nowMs, (number) => cap.frees(number));
     if (expired !== 0) return { number: expired, for: 'expiry' };
     const dead = mayEmpty ? cleaner.worstElsewhere(this.minDeadShare) : 0;
@@ -85,7 +85,7 @@ export class Reclaim {
 
   /** Does what the segment was wanted for, if it is here. */
   stepIn(wanted: WantedSegment, nowMs: number): void {
-    const { cleaner, expirer, evictor } = this.parts;
+    const { cleaner, expirer, evictor } = this.deps;
     switch (wanted.for) {
       case 'expiry':
         expirer.step(nowMs, SEGMENT_BUDGET_BYTES);
@@ -102,6 +102,6 @@ export class Reclaim {
   }
 
   private get minDeadShare(): number {
-    return this.parts.cap.policy === 'noeviction' ? MIN_RELIEF_SHARE : EVICTION_DEAD_SHARE;
+    return this.deps.cap.policy === 'noeviction' ? MIN_RELIEF_SHARE : EVICTION_DEAD_SHARE;
   }
 }

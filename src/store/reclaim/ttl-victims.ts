@@ -6,7 +6,7 @@ import { avalanche } from '../byte-hash.js';
 import { IndexCursor } from '../hash-index.js';
 import { type Location, locationAt, segmentOf } from '../layout.js';
 import type { PartitionStore } from '../partition-store.js';
-import { RECORD_REMAINS, RecordView } from '../record.js';
+import { RECORD_LAZY_FREE, RecordView } from '../record.js';
 import type { Segment } from '../segment.js';
 import type { MemoryCap } from './memory-cap.js';
 
@@ -90,7 +90,7 @@ export class TtlVictims {
       this.view.read(segment.bytes, offset);
       const { expiresAtMs } = this.view;
       if (expiresAtMs === 0 || expiresAtMs >= soonest || !segment.isLive(offset)) continue;
-      hasRemains ||= this.view.kind === RECORD_REMAINS;
+      hasRemains ||= this.view.kind === RECORD_LAZY_FREE;
       if (!this.isEvictable(this.view)) continue;
       soonest = expiresAtMs;
       location = locationAt(segment.number, offset);

@@ -50,7 +50,7 @@ function ofEnd(lifetime: Lifetime, nowMs: number): readonly Happening[] {
 function ofFields(change: HashChange, count: number, isGone: boolean): readonly Happening[] {
   const { type, of = 'hash' } = change;
   // The commands of the other types say themselves what they have done; what is left brings a collection from elsewhere.
-  if ((of !== 'hash' && of !== 'set') || type === 'edit' || type === 'take-over') return [['g', 'restore']];
+  if ((of !== 'hash' && of !== 'set') || type === 'edit' || type === 'rename') return [['g', 'restore']];
   const goesByCount = of === 'set' || type === 'remove' || (change.type === 'set' && change.onlyNew === true);
   if (goesByCount && count === 0) return [];
   const done: Happening = of === 'set' ? ['s', type === 'remove' ? 'srem' : 'sadd'] : ['h', OF_HASHES[type]];

@@ -8,24 +8,24 @@ import type { RemoveReason } from '../location-commands.js';
 import type { KeyEvent, KvReply, KvRequest } from '../requests.js';
 import { eventsOf } from './key-events.js';
 import type { KeyWatch } from './key-watch.js';
-import { areOver, NO_RECALLS, type Recall } from './recalls.js';
+import { areOver, NO_INVALIDATIONS, type Invalidation } from './recalls.js';
 
 /** The copies that others have of the keys of a store, where answers wait for them: in ecc mode (recalls.ts). */
 export interface KeptCopies {
   readonly isEmpty: boolean;
   /** @param key undefined: any. @param others recalls that watchers of the key have begun */
-  onChanged(key: Uint8Array | undefined, others: readonly Recall[]): void;
+  onChanged(key: Uint8Array | undefined, others: readonly Invalidation[]): void;
   /** What has to be over before anything is told of those keys. */
-  recallsOf(keys: readonly { readonly key: Uint8Array }[]): readonly Recall[];
+  recallsOf(keys: readonly { readonly key: Uint8Array }[]): readonly Invalidation[];
 }
 
 interface Decided {
   readonly index: number;
   readonly events: readonly KeyEvent[];
-  readonly recalls: readonly Recall[];
+  readonly recalls: readonly Invalidation[];
 }
 
-export class KeyNews {
+export class KeyEventBuffer {
   readonly watch: KeyWatch;
   private readonly copies: KeptCopies | undefined;
   /** Of the change that is being decided. */
@@ -72,7 +72,7 @@ export class KeyNews {
   /** What has happened since the last call stands in the log up to `index`. */
   onLogged(index: number): void {
     if (this.fresh.length === 0) return;
-    const recalls = this.fresh.flatMap((event) => this.copies?.recallsOf([event]) ?? NO_RECALLS);
+    const recalls = this.fresh.flatMap((event) => this.copies?.recallsOf([event]) ?? NO_INVALIDATIONS);
     this.decided.push({ index, events: this.fresh, recalls });
     this.fresh = [];
   }

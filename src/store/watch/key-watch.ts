@@ -6,7 +6,7 @@
  */
 import { toLatin1 } from '../../base/bytes.js';
 import type { EventClass, KeyEvent } from '../requests.js';
-import { NO_RECALLS, type Recall } from './recalls.js';
+import { NO_INVALIDATIONS, type Invalidation } from './recalls.js';
 
 export interface KeyWatcher {
   /** How many clients wait there to take something out of the key. */
@@ -16,7 +16,7 @@ export interface KeyWatcher {
    * note. Returns what answers about the key should wait for, if anything.
    * @param key borrowed; undefined: any
    */
-  onChanged(key: Uint8Array | undefined): Recall | undefined;
+  onChanged(key: Uint8Array | undefined): Invalidation | undefined;
 }
 
 export class KeyWatch {
@@ -76,14 +76,14 @@ export class KeyWatch {
     return takers;
   }
 
-  onChanged(key: Uint8Array): readonly Recall[] {
+  onChanged(key: Uint8Array): readonly Invalidation[] {
     const watchers = this.watchersOf(key);
-    if (watchers === undefined && this.ofAllKeys.size === 0) return NO_RECALLS;
+    if (watchers === undefined && this.ofAllKeys.size === 0) return NO_INVALIDATIONS;
     return [...(watchers ?? []), ...this.ofAllKeys].flatMap((watcher) => watcher.onChanged(key) ?? []);
   }
 
   /** Any key may be another one than this node has seen: after a flush, a snapshot or a take-over. */
-  onAllChanged(): readonly Recall[] {
+  onAllChanged(): readonly Invalidation[] {
     const all = new Set(this.ofAllKeys);
     for (const watchers of this.watchers.values()) for (const watcher of watchers) all.add(watcher);
     return [...all].flatMap((watcher) => watcher.onChanged(undefined) ?? []);

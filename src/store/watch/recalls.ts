@@ -4,7 +4,7 @@
  */
 
 /** Somebody has been told to let go of his copies. */
-export class Recall {
+export class Invalidation {
   /** Undefined when it is over. */
   private listeners: (() => void)[] | undefined = [];
 
@@ -25,20 +25,20 @@ export class Recall {
   }
 }
 
-export const NO_RECALLS: readonly Recall[] = [];
+export const NO_INVALIDATIONS: readonly Invalidation[] = [];
 
-export function areOver(recalls: readonly Recall[]): boolean {
+export function areOver(recalls: readonly Invalidation[]): boolean {
   return recalls.length === 0 || recalls.every(({ isOver }) => isOver);
 }
 
 /** In place of a tag. */
 export const ALL_KEYS = 'all';
-export type Recalled = number | typeof ALL_KEYS;
+export type InvalidatedKeys = number | typeof ALL_KEYS;
 
 /** The recalls of one partition that are not over. */
-export class OpenRecalls {
+export class PendingInvalidations {
   /** By the tag of the keys that wait for them. No set is empty. */
-  private readonly byTag = new Map<Recalled, Set<Recall>>();
+  private readonly byTag = new Map<InvalidatedKeys, Set<Invalidation>>();
   private readonly onOver: () => void;
 
   constructor(onOver: () => void) {
@@ -53,7 +53,7 @@ export class OpenRecalls {
     return this.byTag.size > 0 && (this.byTag.has(tag) || this.byTag.has(ALL_KEYS));
   }
 
-  add(tag: Recalled, recall: Recall): void {
+  add(tag: InvalidatedKeys, recall: Invalidation): void {
     const recalls = this.byTag.get(tag) ?? new Set();
     if (recall.isOver || recalls.has(recall)) return;
     this.byTag.set(tag, recalls.add(recall));
@@ -65,7 +65,7 @@ export class OpenRecalls {
   }
 
   /** What an answer about all keys waits for. */
-  get all(): readonly Recall[] {
+  get all(): readonly Invalidation[] {
     return [...this.byTag.values()].flatMap((recalls) => [...recalls]);
   }
 
@@ -75,8 +75,8 @@ export class OpenRecalls {
   }
 
   /** What an answer waits for that is about those keys in one step. From now on each of them would give the others away, and waits as they do. */
-  of(tags: readonly number[]): readonly Recall[] {
-    if (!tags.some((tag) => this.concern(tag))) return NO_RECALLS;
+  of(tags: readonly number[]): readonly Invalidation[] {
+    if (!tags.some((tag) => this.concern(tag))) return NO_INVALIDATIONS;
     const recalls = new Set(tags.flatMap((tag) => [...(this.byTag.get(tag) ?? [])]));
     for (const tag of tags) for (const recall of recalls) this.add(tag, recall);
     return [...recalls, ...(this.byTag.get(ALL_KEYS) ?? [])];

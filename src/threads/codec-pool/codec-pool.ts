@@ -3,9 +3,9 @@
  * thread, unless it takes long. What is only of use later (for learners, for holders that stay away, scrubs) goes to worker threads, all that
  * has come together as one task of Piscina. Threads start with the first batch that pays, and end when they have had none for a while.
  */
-import { setImmediate as nextTurn } from 'node:timers/promises';
+import { setImmediate as nextIteration } from 'node:timers/promises';
 import type { Piscina } from 'piscina';
-import type { Haste } from '../../actors/recovery/rebuild-scheduler.js';
+import type { RebuildPriority } from '../../actors/recovery/rebuild-scheduler.js';
 import type { RebuildPool } from '../../actors/recovery/segment-solver.js';
 import { assert } from '../../base/assert.js';
 import { DcacheError } from '../../base/errors.js';
@@ -53,7 +53,7 @@ export class CodecPool implements RebuildPool {
   private readonly options: CodecPoolOptions;
   private piscina: Promise<RebuildPiscina> | undefined;
   private waiting: Task[] = [];
-  private batchesUnderWay = 0;
+  private batchesInFlight = 0;
   private isClosed = false;
 
   constructor(options: CodecPoolOptions) {
@@ -68,12 +68,12 @@ export class CodecPool implements RebuildPool {
    * @param job lies in shared memory, borrowed until the promise settles.
    * @throws as runRebuild; CODEC_WORKER_LOST when the thread died, and the target is undefined; SHUTTING_DOWN.
    */
-  run(job: RebuildJob, haste: Haste): Promise<number> {
+  run(job: RebuildJob, priority: RebuildPriority): Promise<number> {
     return new Promise((resolve, reject) => {
       if (this.isClosed) throw closedError();
       assert(job.target.buffer instanceof SharedArrayBuffer, 'another thread writes to where this one reads');
       const task = { job, submittedMs: performance.now(), resolve, reject };
-      if (haste === 'urgent' && this.estimate([task]) <= MAX_INLINE_MICROSECONDS) this.runHere(task);
+      if (priority === 'urgent' && this.estimate([task]) <= MAX_INLINE_MICROSECONDS) this.runHere(task);
       // Others of this turn go with it.
       else if (this.waiting.push(task) === 1) setImmediate(() => this.sendBatches());
     });
@@ -93,8 +93,8 @@ export class CodecPool implements RebuildPool {
 
   private sendBatches(): void {
     const { waiting, options } = this;
-    while (waiting.length > 0 && this.batchesUnderWay < options.threads) {
-      if (this.batchesUnderWay > 0 && waiting.length < MAX_BATCH_JOBS) return;
+    while (waiting.length > 0 && this.batchesInFlight < options.threads) {
+      if (this.batchesInFlight > 0 && waiting.length < MAX_BATCH_JOBS) return;
       const batch = waiting.splice(0, MAX_BATCH_JOBS);
       if (this.estimate(batch) >= LEAST_BATCH_MICROSECONDS) void this.runThere(batch);
       else for (const task of batch) this.runHere(task);
@@ -113,7 +113,7 @@ export class CodecPool implements RebuildPool {
   }
 
   private async runThere(batch: readonly Task[]): Promise<void> {
-    this.batchesUnderWay++;
+    this.batchesInFlight++;
     try {
       this.piscina ??= this.start();
       const outcomes = await (await this.piscina).run(batch.map(({ job }) => job));
@@ -127,13 +127,13 @@ export class CodecPool implements RebuildPool {
         if ('checksum' in outcome) resolve(outcome.checksum);
         else reject(new DcacheError(outcome.code, outcome.message));
         // To put a segment where it belongs takes longer than anything here: each has a turn of its own.
-        await nextTurn();
+        await nextIteration();
       }
     } catch (cause) {
       const lost = new DcacheError('CODEC_WORKER_LOST', 'a codec thread died with its batch', { cause });
       for (const { reject } of batch) reject(this.isClosed ? closedError() : lost);
     } finally {
-      this.batchesUnderWay--;
+      this.batchesInFlight--;
       this.sendBatches();
     }
   }

@@ -1,7 +1,7 @@
 /** Makes dictionaries on a thread of their own, which ends with each: that takes about a second, some times a day. */
 import type { Trial, TrialJob } from '../../compression/dictionary-trial.js';
 
-export async function tryDictionaryElsewhere(job: TrialJob): Promise<Trial> {
+export async function tryDictionaryInWorker(job: TrialJob): Promise<Trial> {
   const { Piscina } = await import('piscina');
   const piscina = new Piscina<TrialJob, Trial>({
     filename: new URL('./worker.js', import.meta.url).href,

@@ -1,5 +1,5 @@
 import { beforeEach, expect, test } from 'vitest';
-import { DictionaryMaker, type DictionaryMakerParts } from '../../../src/actors/compression/dictionary-maker.js';
+import { DictionaryMaker, type DictionaryMakerDeps } from '../../../src/actors/compression/dictionary-maker.js';
 import { NULL_LOGGER } from '../../../src/base/log.js';
 import { applyDictionaryCommand, NO_DICTIONARIES, type DictionaryCommand } from '../../../src/cluster/dictionaries.js';
 import type { Trial, TrialJob } from '../../../src/compression/dictionary-trial.js';
@@ -31,7 +31,7 @@ beforeEach(() => {
   for (let i = 0; i < 60; i++) store.set(bytes(`k${i}`), bytes(`${i} `.repeat(30)), i + 1, 0);
 });
 
-function start(changed: Partial<DictionaryMakerParts> = {}): DictionaryMaker {
+function start(changed: Partial<DictionaryMakerDeps> = {}): DictionaryMaker {
   let seed = 0;
   const maker = new DictionaryMaker({
     ...{ isOn: true, timings: TIMINGS, scheduler, logger: NULL_LOGGER },

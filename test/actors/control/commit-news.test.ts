@@ -1,5 +1,5 @@
 import { beforeEach, expect, test } from 'vitest';
-import { CommitNews } from '../../../src/actors/control/commit-news.js';
+import { CommitNotices } from '../../../src/actors/control/commit-news.js';
 import type { AppendMessage, PeerMessage } from '../../../src/raft/messages.js';
 import { VirtualScheduler } from '../../support/virtual-scheduler.js';
 
@@ -14,11 +14,11 @@ const heartbeat = (to: number): PeerMessage => ({ type: 'heartbeat', to, from: 1
 
 let scheduler: VirtualScheduler;
 let late: PeerMessage[];
-let news: CommitNews;
+let news: CommitNotices;
 beforeEach(() => {
   scheduler = new VirtualScheduler();
   late = [];
-  news = new CommitNews(scheduler, (messages) => late.push(...messages));
+  news = new CommitNotices(scheduler, (messages) => late.push(...messages));
 });
 
 test('an Append with entries takes the place of one that only tells the commit index', async () => {

@@ -6,7 +6,7 @@ import { DcacheError } from '../../../src/base/errors.js';
 import type { ClusterId, NodeId, RaftId } from '../../../src/base/ids.js';
 import { NULL_LOGGER } from '../../../src/base/log.js';
 import { NEWEST_CLUSTER_VERSION } from '../../../src/cluster/cluster-version.js';
-import { PEER_PROTOCOL, type Speaker } from '../../../src/cluster/speaker.js';
+import { PEER_PROTOCOL, type NodeIdentity } from '../../../src/cluster/speaker.js';
 import type { PeerMessage } from '../../../src/raft/messages.js';
 import { EMPTY_CONF_STATE, type LogGap } from '../../../src/raft/types.js';
 import { MemoryRaftLog } from '../../raft/memory-raft-log.js';
@@ -15,7 +15,7 @@ import { VirtualScheduler } from '../../support/virtual-scheduler.js';
 
 const CLUSTER = '0123456789abcdef0123456789abcdef' as ClusterId;
 const VOTERS = { ...EMPTY_CONF_STATE, voters: [1, 2, 3] };
-const SELF: Speaker = {
+const SELF: NodeIdentity = {
   nodeId: 'n1' as NodeId,
   raftId: 0,
   clusterId: '',
@@ -82,7 +82,7 @@ class Fixture {
         scheduler: this.scheduler,
         logger: NULL_LOGGER,
         newClusterId: () => CLUSTER,
-        mainPulse: () => ++this.pulse,
+        mainLiveness: () => ++this.pulse,
         publishLease: () => undefined,
         close: () => Promise.resolve(),
       },

@@ -66,7 +66,7 @@ export class EccNode {
         scheduler,
         logger: NULL_LOGGER,
         newClusterId: () => CLUSTER,
-        mainPulse: () => (this.mainHangs ? this.pulse : ++this.pulse),
+        mainLiveness: () => (this.mainHangs ? this.pulse : ++this.pulse),
         publishLease: (grant) => (this.grant = grant),
         close: () => Promise.resolve(),
       },
@@ -97,7 +97,7 @@ export class EccNode {
       this.handedOver.push(...event.groups.filter((asked) => !known(asked)));
       this.say({ letGo: event.groups });
     }
-    if (event.type === 'map') this.cluster.scheduler.nextTurn(() => this.onMap(event.map, event.index));
+    if (event.type === 'map') this.cluster.scheduler.nextIteration(() => this.onMap(event.map, event.index));
   }
 
   private onMap(map: ClusterMap, index: number): void {

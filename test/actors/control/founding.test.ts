@@ -1,11 +1,11 @@
 import { beforeEach, expect, test } from 'vitest';
-import type { Place } from '../../../src/actors/control/cluster-identity.js';
+import type { Enrollment } from '../../../src/actors/control/cluster-identity.js';
 import { Founding } from '../../../src/actors/control/founding.js';
 import type { JoinAnswer, PeerTransport } from '../../../src/actors/control/ports.js';
 import { DcacheError, UnsafeAddress } from '../../../src/base/errors.js';
 import type { RaftId } from '../../../src/base/ids.js';
 import { Prng } from '../../../src/base/prng.js';
-import type { Speaker } from '../../../src/cluster/speaker.js';
+import type { NodeIdentity } from '../../../src/cluster/speaker.js';
 import { CLUSTER, speaker, THREE } from '../../cluster/some-members.js';
 import { VirtualScheduler } from '../../support/virtual-scheduler.js';
 
@@ -13,11 +13,11 @@ const ADMITTED: JoinAnswer = { type: 'admitted', raftId: 4 as RaftId, clusterId:
 
 /** Who answers what, by control address. */
 class ScriptedPeers implements Pick<PeerTransport, 'hello' | 'join'> {
-  readonly hellos = new Map<string, Speaker | DcacheError>();
+  readonly hellos = new Map<string, NodeIdentity | DcacheError>();
   readonly joins = new Map<string, JoinAnswer | DcacheError>();
   readonly asked: string[] = [];
 
-  hello(address: string): Promise<Speaker> {
+  hello(address: string): Promise<NodeIdentity> {
     return answer(this.hellos.get(address));
   }
 
@@ -34,12 +34,12 @@ function answer<T>(scripted: T | DcacheError | undefined): Promise<T> {
 }
 
 const [N2, N3] = ['127.0.0.1:7202', '127.0.0.1:7203'];
-const aMember = (nodeId: string): Speaker => speaker(nodeId, { raftId: 2, clusterId: CLUSTER });
+const aMember = (nodeId: string): NodeIdentity => speaker(nodeId, { raftId: 2, clusterId: CLUSTER });
 
 let scheduler: VirtualScheduler;
 let peers: ScriptedPeers;
 let founding: Founding;
-let places: Place[];
+let places: Enrollment[];
 let progress: (string | undefined)[];
 
 beforeEach(() => {

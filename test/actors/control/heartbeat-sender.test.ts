@@ -6,7 +6,7 @@ import { DEFAULT_ECC_TIMINGS } from '../../../src/cluster/ecc-timings.js';
 import {
   EMPTY_REPORT,
   type GroupEpoch,
-  type GroupTrouble,
+  type UnavailableGroup,
   type Heartbeat,
   type HeartbeatReply,
 } from '../../../src/cluster/heartbeat.js';
@@ -25,7 +25,7 @@ let grants: LeaseGrant[];
 let letGo: GroupEpoch[];
 let handOver: GroupEpoch[];
 let refusals: number;
-let troubles: (readonly GroupTrouble[])[];
+let troubles: (readonly UnavailableGroup[])[];
 let sender: HeartbeatSender;
 
 beforeEach(() => {
@@ -42,14 +42,14 @@ beforeEach(() => {
     scheduler,
     logger: NULL_LOGGER,
     isLogOverdue: () => false,
-    mainPulse: () => (mainHangs ? pulse : ++pulse),
+    mainLiveness: () => (mainHangs ? pulse : ++pulse),
     leader: () => leader,
     send: (to, heartbeat) => sent.push({ to, heartbeat, atMs: scheduler.nowMs() }),
     publishLease: (grant) => grants.push(grant),
     onLetGo: (groups) => letGo.push(...groups),
     onHandOver: (groups) => handOver.push(...groups),
     onLeaveRefused: () => refusals++,
-    onTroubles: (told) => troubles.push(told),
+    onUnavailableGroups: (told) => troubles.push(told),
   });
   sender.start();
 });

@@ -4,7 +4,7 @@ import type { JoinAnswer } from '../../../src/actors/control/ports.js';
 import { DcacheError } from '../../../src/base/errors.js';
 import type { RaftId } from '../../../src/base/ids.js';
 import { LIMITS } from '../../../src/base/limits.js';
-import type { Speaker } from '../../../src/cluster/speaker.js';
+import type { NodeIdentity } from '../../../src/cluster/speaker.js';
 import { CLUSTER, speaker } from '../../cluster/some-members.js';
 
 const asking = speaker('n4', { controlAddress: '10.0.0.4:7204', raftId: 0 });
@@ -12,8 +12,8 @@ const later = { ...asking, incarnation: asking.incarnation + 1 };
 
 /** A leader whose hellos are answered by hand, and which admits everybody. */
 let term: number | undefined;
-let hellos: { readonly address: string; answer(there: Speaker): void; fail(error: Error): void }[];
-let admitted: Speaker[];
+let hellos: { readonly address: string; answer(there: NodeIdentity): void; fail(error: Error): void }[];
+let admitted: NodeIdentity[];
 let desk: JoinRequests;
 
 beforeEach(() => {

@@ -48,7 +48,7 @@ export class LoneLeader {
         log,
         scheduler: this.scheduler,
         logger: NULL_LOGGER,
-        holdsCommitNews: false,
+        holdsCommitNotices: false,
         listener: {
           send: (messages) => this.sent.push(...messages),
           onSoftState: (state) => (this.softState = state),

@@ -25,19 +25,21 @@ test('before anything is known the founders are looked for', () => {
 test('where a member says that it is counts more than where the log has it, until the log has it there as well', () => {
   apply({ type: 'found', clusterId: CLUSTER, founders: [member(1), member(2), member(3)] });
   const moved = speaker('n2', { raftId: 2, clusterId: CLUSTER, controlAddress: '10.0.0.2:7202' });
-  expect(book.onSpeaker(moved)).toBe(true);
-  expect(book.onSpeaker(moved)).toBe(false);
+  expect(book.onPeerIdentity(moved)).toBe(true);
+  expect(book.onPeerIdentity(moved)).toBe(false);
   expect(addresses()).toEqual(['10.0.0.2:7202', '127.0.0.1:7203']);
   apply({ type: 'update', member: { ...member(2), controlAddress: '10.0.0.2:7202' } });
   expect(addresses()).toEqual(['10.0.0.2:7202', '127.0.0.1:7203']);
   // And back again.
-  expect(book.onSpeaker({ ...moved, controlAddress: '127.0.0.1:7202' })).toBe(true);
+  expect(book.onPeerIdentity({ ...moved, controlAddress: '127.0.0.1:7202' })).toBe(true);
   expect(addresses()).toEqual(['127.0.0.1:7202', '127.0.0.1:7203']);
 });
 
 test('a node of another name does not take the place of a member', () => {
   apply({ type: 'found', clusterId: CLUSTER, founders: [member(1), member(2), member(3)] });
-  expect(book.onSpeaker(speaker('n9', { raftId: 2, clusterId: OTHER_CLUSTER, controlAddress: 'h:1' }))).toBe(false);
+  expect(book.onPeerIdentity(speaker('n9', { raftId: 2, clusterId: OTHER_CLUSTER, controlAddress: 'h:1' }))).toBe(
+    false,
+  );
 });
 
 test('other addresses than those of the log are worth a look', () => {

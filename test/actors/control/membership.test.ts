@@ -1,7 +1,7 @@
 import { beforeEach, describe, expect, test } from 'vitest';
 import { CLUSTER, member, speaker } from '../../cluster/some-members.js';
 import { NEWEST_CLUSTER_VERSION } from '../../../src/cluster/cluster-version.js';
-import type { Speaker } from '../../../src/cluster/speaker.js';
+import type { NodeIdentity } from '../../../src/cluster/speaker.js';
 import { LoneLeader } from './lone-leader.js';
 
 let node: LoneLeader;
@@ -30,17 +30,17 @@ describe('the version of the cluster', () => {
   test('rises once every member has introduced itself with a release that knows the next', async () => {
     node = new LoneLeader();
     await node.lead([member(1), member(2)]);
-    node.membership.onSpeaker(speaker('n1', { raftId: 1 }));
-    node.membership.onSpeaker(speaker('n2', { raftId: 2, newestVersion: 1 }));
+    node.membership.onPeerIdentity(speaker('n1', { raftId: 1 }));
+    node.membership.onPeerIdentity(speaker('n2', { raftId: 2, newestVersion: 1 }));
     await backoff();
     expect(node.members.version).toBe(1);
-    node.membership.onSpeaker(speaker('n2', { raftId: 2 }));
+    node.membership.onPeerIdentity(speaker('n2', { raftId: 2 }));
     await backoff();
     expect(node.members.version).toBe(NEWEST_CLUSTER_VERSION);
   });
 
   test('does not rise while a node is given a place that may not know it, nor is one let in after it was asked to', async () => {
-    node.membership.onSpeaker(speaker('n1', { raftId: 1 }));
+    node.membership.onPeerIdentity(speaker('n1', { raftId: 1 }));
     await settled(node.membership.expect('n4'));
     const old = { ...newcomer, newestVersion: 1 };
     const admission = node.membership.admit(old, false);
@@ -81,7 +81,7 @@ describe('a node that asks for a place', () => {
   test('is admitted from another address where the founder of its name was never there', async () => {
     node = new LoneLeader();
     await node.lead([member(1), { ...member(2), clientAddress: '' }, member(3)]);
-    const elsewhere = (nodeId: string): Speaker => speaker(nodeId, { controlAddress: '10.0.0.9:7201' });
+    const elsewhere = (nodeId: string): NodeIdentity => speaker(nodeId, { controlAddress: '10.0.0.9:7201' });
     expect(await settled(node.membership.admit(elsewhere('n2'), false))).toMatchObject({ type: 'admitted' });
     expect(await settled(node.membership.admit(elsewhere('n3'), false))).toMatchObject({ code: 'NODE_ID_IN_USE' });
   });
@@ -118,7 +118,7 @@ describe('a node that asks for a place', () => {
     expect(await settled(node.membership.admit(newcomer, false))).toEqual(first);
     expect(node.log.lastIndex()).toBe(entries);
     const told = { clientAddress: '10.0.0.1:7104', controlAddress: newcomer.controlAddress };
-    node.membership.onSpeaker({ ...newcomer, raftId: 2, incarnation: newcomer.incarnation + 1, ...told });
+    node.membership.onPeerIdentity({ ...newcomer, raftId: 2, incarnation: newcomer.incarnation + 1, ...told });
     for (let i = 0; i < 5; i++) node.membership.onTick();
     await node.scheduler.settle();
     expect(node.members.byNodeId('n4')).toMatchObject({ ...told, admittedIncarnation: newcomer.incarnation });
@@ -189,7 +189,7 @@ describe('expecting a node', () => {
 });
 
 test('an address that a member tells is written down, once', async () => {
-  node.membership.onSpeaker(
+  node.membership.onPeerIdentity(
     speaker('n1', { raftId: 1, clientAddress: '10.0.0.1:7101', controlAddress: '127.0.0.1:7201' }),
   );
   const tick = async (): Promise<void> => {
@@ -208,7 +208,7 @@ test('addresses that several members tell are written down together', async () =
   await settled(node.membership.admit(newcomer, false));
   const told = { clientAddress: '10.0.0.1:7101', dataAddress: '10.0.0.1:7301' };
   for (const { nodeId, raftId, controlAddress } of node.members.list) {
-    node.membership.onSpeaker(speaker(nodeId, { raftId, controlAddress, ...told }));
+    node.membership.onPeerIdentity(speaker(nodeId, { raftId, controlAddress, ...told }));
   }
   for (let i = 0; i < 5; i++) node.membership.onTick();
   await node.scheduler.settle();
@@ -224,20 +224,20 @@ test('a change that is not in force when leadership is lost is unknown', async (
 
 test('a copy of a node that is up is not listened to, and a node that has moved is', () => {
   const original = speaker('n2', { raftId: 2, clusterId: CLUSTER });
-  node.membership.onSpeaker(original);
+  node.membership.onPeerIdentity(original);
   node.connected.set(2, original.controlAddress);
   const elsewhere = speaker('n2', { raftId: 2, clusterId: CLUSTER, controlAddress: '10.0.0.9:7201' });
-  expect(() => node.membership.onSpeaker(elsewhere)).toThrow(/runs at 127.0.0.1:7201/);
+  expect(() => node.membership.onPeerIdentity(elsewhere)).toThrow(/runs at 127.0.0.1:7201/);
   node.connected.delete(2);
-  expect(() => node.membership.onSpeaker(elsewhere)).not.toThrow();
+  expect(() => node.membership.onPeerIdentity(elsewhere)).not.toThrow();
 });
 
 test('a node that has moved is listened to also by who is connected with it there already', () => {
-  node.membership.onSpeaker(speaker('n2', { raftId: 2, clusterId: CLUSTER }));
+  node.membership.onPeerIdentity(speaker('n2', { raftId: 2, clusterId: CLUSTER }));
   const controlAddress = '10.0.0.9:7201';
   node.connected.set(2, controlAddress);
   const moved = speaker('n2', { raftId: 2, clusterId: CLUSTER, controlAddress });
-  expect(() => node.membership.onSpeaker(moved)).not.toThrow();
+  expect(() => node.membership.onPeerIdentity(moved)).not.toThrow();
 });
 
 test('nothing is proposed behind a founding that is not committed', async () => {

@@ -1,6 +1,6 @@
 import { beforeEach, describe, expect, test } from 'vitest';
 import { NodeDrains } from '../../../src/actors/control/node-drains.js';
-import { NodeObserver, type NodeObserverParts } from '../../../src/cluster/node-observer.js';
+import { NodeObserver, type NodeObserverDeps } from '../../../src/cluster/node-observer.js';
 import type { ClusterMap } from '../../../src/cluster/cluster-map.js';
 import { applyAll, life, lives, newMap, nodes } from '../../cluster/some-maps.js';
 import { heartbeatOf, TIMINGS } from '../../cluster/some-observations.js';
@@ -20,7 +20,7 @@ const { nodeId } = life(2);
 
 let scheduler: VirtualScheduler;
 let monitor: NodeObserver;
-let parts: Omit<NodeObserverParts, 'leadsSinceMs' | 'patience' | 'term'>;
+let deps: Omit<NodeObserverDeps, 'leadsSinceMs' | 'patience' | 'term'>;
 let office: NodeDrains;
 let map: ClusterMap;
 /** Of each removal that the office has begun: how it ends. */
@@ -28,7 +28,7 @@ let removals: { done(): void; fail(error: Error): void }[];
 
 beforeEach(() => {
   scheduler = new VirtualScheduler();
-  parts = {
+  deps = {
     timings: TIMINGS,
     code: { k: 3, m: 2 },
     lossPolicy: 'wait',
@@ -37,13 +37,13 @@ beforeEach(() => {
     members: () => [],
     clusterVersion: () => 1,
   };
-  open(parts);
+  open(deps);
   removals = [];
 });
 
-function open(parts: Omit<NodeObserverParts, 'leadsSinceMs' | 'patience' | 'term'>): void {
+function open(deps: Omit<NodeObserverDeps, 'leadsSinceMs' | 'patience' | 'term'>): void {
   map = MAP;
-  monitor = new NodeObserver({ ...parts, leadsSinceMs: 0, patience: 1, term: 1 });
+  monitor = new NodeObserver({ ...deps, leadsSinceMs: 0, patience: 1, term: 1 });
   monitor.onMap(map, 0, 0);
   office = new NodeDrains({ monitor, scheduler, map: () => map, onAsked: () => undefined });
 }
@@ -57,7 +57,7 @@ function hearAll(count = 5, mostPlaces = 10): void {
     const context = { nowMs: scheduler.nowMs(), quorumContactMs: scheduler.nowMs(), lastLogIndex: 1 };
     monitor.onHeartbeat(heartbeatOf({ nodeId: from, incarnation }, { mostPlaces }, 1), {
       ...context,
-      underWay: new Set(),
+      inProgress: new Set(),
     });
   }
 }
@@ -131,7 +131,7 @@ describe('where others have room', () => {
   const isEmptied = (): boolean => monitor.observations(scheduler.nowMs()).emptying.has(nodeId);
 
   beforeEach(() => {
-    open({ ...parts, clusterVersion: () => 2, members: () => nodes(6) });
+    open({ ...deps, clusterVersion: () => 2, members: () => nodes(6) });
     hearAll(6);
   });
 
@@ -148,7 +148,7 @@ describe('where others have room', () => {
   });
 
   test('but not enough of it, the removal is refused with both numbers', async () => {
-    open({ ...parts, clusterVersion: () => 2, members: () => nodes(6) });
+    open({ ...deps, clusterVersion: () => 2, members: () => nodes(6) });
     hearAll(6, 3);
     await expect(office.drain(nodeId, remove)).rejects.toThrow(
       'n2 has 5 places in groups, and under their --max-memory the others have room for 3 more',

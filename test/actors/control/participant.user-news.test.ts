@@ -1,5 +1,5 @@
 import { beforeEach, expect, test } from 'vitest';
-import { UserNews } from '../../../src/actors/control/participant.js';
+import { UserUpdates } from '../../../src/actors/control/participant.js';
 import { NO_USERS, type Users } from '../../../src/cluster/users.js';
 import { user } from '../../cluster/some-users.js';
 
@@ -9,11 +9,11 @@ const ANN: Users = [user('ann')];
 let asked: Uint8Array[];
 let told: Users[];
 let users: { current: Users };
-let news: UserNews;
+let news: UserUpdates;
 
-const newNews = (incarnation = INCARNATION): UserNews => {
+const newNews = (incarnation = INCARNATION): UserUpdates => {
   const raft = { readIndex: (context: Uint8Array) => void asked.push(context) };
-  return new UserNews({ raft, users, incarnation, emit: (list) => told.push(list) }, 3);
+  return new UserUpdates({ raft, users, incarnation, emit: (list) => told.push(list) }, 3);
 };
 
 beforeEach(() => {

@@ -3,11 +3,11 @@ import { MemberTable } from '../../../src/actors/control/member-table.js';
 import { PeerGate } from '../../../src/actors/control/peer-gate.js';
 import type { NodeId } from '../../../src/base/ids.js';
 import { NEWEST_CLUSTER_VERSION } from '../../../src/cluster/cluster-version.js';
-import { PEER_PROTOCOL, type Speaker } from '../../../src/cluster/speaker.js';
+import { PEER_PROTOCOL, type NodeIdentity } from '../../../src/cluster/speaker.js';
 
 const CLUSTER = '0123456789abcdef0123456789abcdef';
 
-function speaker(nodeId: string, changed: Partial<Speaker> = {}): Speaker {
+function speaker(nodeId: string, changed: Partial<NodeIdentity> = {}): NodeIdentity {
   const addresses = { controlAddress: 'h:1', clientAddress: 'h:2', httpAddress: '', dataAddress: '' };
   const common = {
     raftId: 0,

@@ -29,7 +29,7 @@ function presence({ voters, learners = [], up, k }: Cluster): Partial<ClusterVie
     members: new MemberTable(),
     founders: founders(...names),
     connected: new Map(up.map((raftId) => [raftId, 'somewhere'])),
-    hearsay: undefined,
+    peerReports: undefined,
     founding: undefined,
     ecc: k === undefined ? undefined : { k, m: 2, timings: DEFAULT_ECC_TIMINGS },
   });

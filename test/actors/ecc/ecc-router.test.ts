@@ -2,13 +2,13 @@
 import { beforeEach, describe, expect, test } from 'vitest';
 import type { PendingRequest } from '../../../src/actors/data/pending-request.js';
 import { EccRouter } from '../../../src/actors/ecc/ecc-router.js';
-import { Troubles } from '../../../src/actors/ecc/troubles.js';
+import { UnavailableGroups } from '../../../src/actors/ecc/troubles.js';
 import { DcacheError } from '../../../src/base/errors.js';
 import type { NodeId } from '../../../src/base/ids.js';
 import { EMPTY_MAP, type ClusterMap } from '../../../src/cluster/cluster-map.js';
 import { partitionOfSlot, slotOf } from '../../../src/cluster/slots.js';
 import type { ClusterView } from '../../../src/cluster/view.js';
-import type { GroupTrouble } from '../../../src/cluster/heartbeat.js';
+import type { UnavailableGroup } from '../../../src/cluster/heartbeat.js';
 import type { KvReply, KvRequest } from '../../../src/store/requests.js';
 import { ALWAYS, FOREVER } from '../../../src/store/requests.js';
 import { applyAll, life, newMap } from '../../cluster/some-maps.js';
@@ -49,14 +49,14 @@ let forwarded: Forwarded[];
 /** What reached the services here, by partition. */
 let served: Map<string, PendingRequest[]>;
 let hasServices: boolean;
-let troubles: Troubles;
+let troubles: UnavailableGroups;
 
 beforeEach(() => {
   scheduler = new VirtualScheduler();
   forwarded = [];
   served = new Map();
   hasServices = true;
-  troubles = new Troubles();
+  troubles = new UnavailableGroups();
   router = new EccRouter({
     self: 'n1' as NodeId,
     forwarder: {
@@ -270,10 +270,10 @@ test('a node that drains finishes what is under way and takes nothing more', asy
 describe('while too few members of a group are up', () => {
   // The primary of partition 1.0 is n2.
   const name = (number: number): NodeId => `n${number}` as NodeId;
-  const trouble = (changed: Partial<GroupTrouble> = {}): void => {
+  const trouble = (changed: Partial<UnavailableGroup> = {}): void => {
     troubles.onMap(MAP);
-    troubles.onTroubles([{ group: 1, epoch: 1, over: [], silent: [name(2)], isLost: false, ...changed }]);
-    router.onTroubles();
+    troubles.onUnavailableGroups([{ group: 1, epoch: 1, over: [], silent: [name(2)], isLost: false, ...changed }]);
+    router.onUnavailableGroups();
   };
 
   test('requests for who may return fail with what is missing, others go on', async () => {

@@ -11,11 +11,11 @@ import type { NodeId } from '../../../src/base/ids.js';
 import { NULL_LOGGER } from '../../../src/base/log.js';
 import type { ClusterMap, GroupMember } from '../../../src/cluster/cluster-map.js';
 import { DISK_RULES } from '../../../src/actors/ecc/disk/value-disk.js';
-import { Inheritance } from '../../../src/actors/ecc/inheritance.js';
+import { RestoredImages } from '../../../src/actors/ecc/inheritance.js';
 import type { Persist } from '../../../src/cluster/members.js';
 import { STANDARD_LAYOUT } from '../../../src/store/layout.js';
 import { MemoryDisk, ValueFiles } from '../../support/memory-disk.js';
-import type { DataReport, SavedLife } from '../../../src/cluster/heartbeat.js';
+import type { DataReport, SavedIncarnation } from '../../../src/cluster/heartbeat.js';
 import type { ClusterView } from '../../../src/cluster/view.js';
 import { erasureCode } from '../../../src/erasure/erasure-code.js';
 import { ErasureCodec } from '../../../src/erasure/erasure-codec.js';
@@ -49,7 +49,7 @@ export class VirtualNode {
   readonly values: ValueFiles;
   readonly disk: MemoryDisk;
   /** That it could go on with when it began. */
-  readonly saved: readonly SavedLife[];
+  readonly saved: readonly SavedIncarnation[];
 
   constructor(
     nodes: VirtualNodes,
@@ -61,16 +61,16 @@ export class VirtualNode {
     this.self = life(number, incarnation);
     this.values = values;
     this.disk = new MemoryDisk(values, (task) => nodes.scheduler.after(nodes.flushMs, task));
-    const inheritance = new Inheritance(this.self, {
+    const restoredImages = new RestoredImages(this.self, {
       onSpent: (group) => values.images.delete(group),
       onIrreplaceable: (reason) => this.setAside.push(reason),
     });
     const codecOf = (k: number, m: number): ErasureCodec => new ErasureCodec(erasureCode(k, m), loopKernel);
-    const { images, journal } = values.read({ pool: inheritance.pool, layout: STANDARD_LAYOUT, codecOf });
-    for (const image of images) inheritance.add(image);
-    this.saved = inheritance.lives;
+    const { images, journal } = values.read({ pool: restoredImages.pool, layout: STANDARD_LAYOUT, codecOf });
+    for (const image of images) restoredImages.add(image);
+    this.saved = restoredImages.lives;
     this.side = new ShardStore({
-      inheritance,
+      restoredImages,
       disk: { disk: this.disk, rules: nodes.diskRules, persist: () => nodes.persist },
       self: this.self,
       scheduler: nodes.scheduler,

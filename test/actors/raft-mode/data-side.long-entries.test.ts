@@ -14,7 +14,7 @@ import { NO_CAP } from '../../../src/store/reclaim/memory-cap.js';
 import { ALWAYS, FOREVER, type KvReply, type KvRequest } from '../../../src/store/requests.js';
 import { asLongProgram } from '../../../src/store/scripts.js';
 import { SegmentKvStore } from '../../../src/store/segment-kv-store.js';
-import { KeyNews } from '../../../src/store/watch/key-news.js';
+import { KeyEventBuffer } from '../../../src/store/watch/key-news.js';
 import { KeyWatch } from '../../../src/store/watch/key-watch.js';
 import { scripted, toldBy } from '../../redis/scripts/empty-cache.js';
 import { CLUSTER, member } from '../../cluster/some-members.js';
@@ -53,7 +53,7 @@ beforeEach(async () => {
   scheduler = new VirtualScheduler();
   [submitted, log, turns, snapshotIndex] = [[], [], [], undefined];
   const watch = new KeyWatch();
-  stateMachine = new StateMachine(new SegmentKvStore({ news: new KeyNews(watch) }));
+  stateMachine = new StateMachine(new SegmentKvStore({ news: new KeyEventBuffer(watch) }));
   router = new Router({
     stateMachine,
     forwarder: { forward: () => undefined },
@@ -67,7 +67,7 @@ beforeEach(async () => {
       onTaken();
     },
   });
-  router.nextTurn = (task) => void turns.push(task);
+  router.nextIteration = (task) => void turns.push(task);
   side = new DataSide({
     router,
     stateMachine,

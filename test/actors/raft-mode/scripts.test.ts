@@ -12,7 +12,7 @@ import { NO_CAP } from '../../../src/store/reclaim/memory-cap.js';
 import type { KvReply, KvRequest } from '../../../src/store/requests.js';
 import { SegmentKvStore } from '../../../src/store/segment-kv-store.js';
 import { decodeWriteBatch } from '../../../src/store/write-batch.js';
-import { KeyNews } from '../../../src/store/watch/key-news.js';
+import { KeyEventBuffer } from '../../../src/store/watch/key-news.js';
 import { KeyWatch } from '../../../src/store/watch/key-watch.js';
 import { CLUSTER, member } from '../../cluster/some-members.js';
 import { longIncrement, scripted, toldBy } from '../../redis/scripts/empty-cache.js';
@@ -42,7 +42,7 @@ beforeEach(() => {
   [submitted, forwarded, applied] = [[], [], 0];
   const watch = new KeyWatch();
   router = new Router({
-    stateMachine: new StateMachine(new SegmentKvStore({ news: new KeyNews(watch) })),
+    stateMachine: new StateMachine(new SegmentKvStore({ news: new KeyEventBuffer(watch) })),
     forwarder: { forward: (_, request) => void forwarded.push(request) },
     scheduler,
     wallMs: () => 1_000_000 + scheduler.nowMs(),

@@ -90,9 +90,9 @@ test('a write that was rejected when it was decided fails with that code', () =>
 test('a proposal that was not made gives its writes back for another try', () => {
   const a = track();
   const ticket = propose(a);
-  expect(a.write.exposed).toBe(true);
+  expect(a.write.mayHaveApplied).toBe(true);
   expect(path.onNotProposed(ticket, 'no-leader')).toEqual([a.write]);
-  expect(a.write.exposed).toBe(false);
+  expect(a.write.mayHaveApplied).toBe(false);
   expect(a.outcome).toBeUndefined();
 });
 
@@ -133,7 +133,7 @@ describe('a large value', () => {
   let nextIndex: number;
 
   beforeEach(() => {
-    path = new WritePath({ largeValueBytes: 10, pieceBytes: 4, maxUnderWayBytes: 8 });
+    path = new WritePath({ largeValueBytes: 10, pieceBytes: 4, maxInFlightBytes: 8 });
     large = track(LARGE);
     path.add(large.write);
     nextIndex = 1;
@@ -167,11 +167,11 @@ describe('a large value', () => {
     applyAll(first);
     const last = taken();
     expect(texts(last)).toEqual(['piece 1 8..11']);
-    expect(large.write.exposed).toBe(false);
+    expect(large.write.mayHaveApplied).toBe(false);
     applyAll(last);
     const [finish, ...others] = taken();
     expect([finish?.text, others]).toEqual(['finish 1', []]);
-    expect(large.write.exposed).toBe(true);
+    expect(large.write.mayHaveApplied).toBe(true);
     path.onProposed(finish?.ticket ?? 0, 9, 2);
     path.onApplied(9, 2, [reply(LARGE)]);
     expect(large.outcome).toEqual(reply(LARGE));
@@ -200,7 +200,7 @@ describe('a large value', () => {
     applyAll(taken());
     const [finish] = taken();
     expect(path.onNotProposed(finish?.ticket ?? 0, 'uncommitted-limit')).toEqual([]);
-    expect(large.write.exposed).toBe(false);
+    expect(large.write.mayHaveApplied).toBe(false);
     expect(texts(taken())).toEqual(['finish 1']);
   });
 

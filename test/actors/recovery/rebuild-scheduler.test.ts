@@ -1,29 +1,29 @@
 import { beforeEach, expect, test } from 'vitest';
-import { RebuildScheduler, type Haste } from '../../../src/actors/recovery/rebuild-scheduler.js';
+import { RebuildScheduler, type RebuildPriority } from '../../../src/actors/recovery/rebuild-scheduler.js';
 
 const UNIT_BYTES = 1_000;
 const NODES = 5;
 
-let hasRoom: boolean;
+let hasSpace: boolean;
 let turns: RebuildScheduler;
 /** Those that have begun, in that order. */
 let begun: string[];
 let ends: Map<string, (error?: Error) => void>;
 
 beforeEach(() => {
-  hasRoom = true;
-  turns = new RebuildScheduler({ unitBytes: UNIT_BYTES, hasRoom: () => hasRoom }, NODES);
+  hasSpace = true;
+  turns = new RebuildScheduler({ unitBytes: UNIT_BYTES, hasSpace: () => hasSpace }, NODES);
   begun = [];
   ends = new Map();
 });
 
-function run(name: string, haste: Haste): ReturnType<RebuildScheduler['run']> {
+function run(name: string, priority: RebuildPriority): ReturnType<RebuildScheduler['run']> {
   return turns.run(() => {
     begun.push(name);
     return new Promise((resolve, reject) => {
       ends.set(name, (error) => (error === undefined ? resolve() : reject(error)));
     });
-  }, haste);
+  }, priority);
 }
 
 async function settle(): Promise<void> {
@@ -49,7 +49,7 @@ test('four patient ones run at a time and sixteen urgent ones, those that came f
 
 test('no more run at a time than there is memory for, all of their buffers together', async () => {
   const bytesOfOne = UNIT_BYTES * (NODES + 2);
-  turns = new RebuildScheduler({ unitBytes: UNIT_BYTES, hasRoom: (bytes) => bytes <= 3 * bytesOfOne }, NODES);
+  turns = new RebuildScheduler({ unitBytes: UNIT_BYTES, hasSpace: (bytes) => bytes <= 3 * bytesOfOne }, NODES);
   for (let i = 0; i < 6; i++) run(`u${i}`, 'urgent');
   await settle();
   expect(begun).toEqual(['u0', 'u1', 'u2']);
@@ -58,7 +58,7 @@ test('no more run at a time than there is memory for, all of their buffers toget
 });
 
 test('while memory is short they run one by one, the urgent first', async () => {
-  hasRoom = false;
+  hasSpace = false;
   run('p0', 'patient');
   run('p1', 'patient');
   run('u0', 'urgent');
@@ -72,17 +72,17 @@ test('while memory is short they run one by one, the urgent first', async () => 
 test('what a request comes to wait for does not wait with the patient any more', async () => {
   for (let i = 0; i < 4; i++) run(`p${i}`, 'patient');
   run('p4', 'patient');
-  const { hurry } = run('p5', 'patient');
+  const { prioritize } = run('p5', 'patient');
   await settle();
-  hurry();
+  prioritize();
   await settle();
   expect(begun).toEqual(['p0', 'p1', 'p2', 'p3', 'p5']);
 });
 
 test('hurrying what runs already changes nothing', async () => {
-  const { hurry, done } = run('p0', 'patient');
+  const { prioritize, done } = run('p0', 'patient');
   await settle();
-  hurry();
+  prioritize();
   await end('p0');
   await done;
   for (let i = 1; i <= 5; i++) run(`p${i}`, 'patient');

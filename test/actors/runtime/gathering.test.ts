@@ -1,11 +1,11 @@
 import { beforeEach, expect, test } from 'vitest';
-import { Gathering } from '../../../src/actors/runtime/gathering.js';
+import { FlushPolicy } from '../../../src/actors/runtime/gathering.js';
 
 let later: (() => void)[];
-let gathering: Gathering;
+let gathering: FlushPolicy;
 beforeEach(() => {
   later = [];
-  gathering = new Gathering((task) => later.push(task));
+  gathering = new FlushPolicy((task) => later.push(task));
 });
 
 /** What happens in a turn with so many reads: r for each, s for what it sends, and a bar where the sockets are through. */

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { handOver } from '../../../src/actors/runtime/hand-over.js';
-import { ThreadActor, type ThreadActorParts } from '../../../src/actors/runtime/thread-actor.js';
+import { ThreadActor, type ThreadActorDeps } from '../../../src/actors/runtime/thread-actor.js';
 import { DcacheError } from '../../../src/base/errors.js';
 import { requireBuild } from '../../support/dist.js';
 import { waitFor } from '../../support/wait-for.js';
@@ -18,7 +18,7 @@ afterEach(async () => {
   await Promise.allSettled(running.splice(0).map((actor) => actor.stop()));
 });
 
-async function start(options: ProbeOptions = {}, changed: Partial<ThreadActorParts<ProbeOptions, ProbeEvent>> = {}) {
+async function start(options: ProbeOptions = {}, changed: Partial<ThreadActorDeps<ProbeOptions, ProbeEvent>> = {}) {
   const events: ProbeEvent[] = [];
   const failures: DcacheError[] = [];
   const actor = await ThreadActor.start<Probe, ProbeOptions, ProbeEvent>({

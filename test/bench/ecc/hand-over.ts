@@ -2,7 +2,7 @@
  * The longest time without an answer, as clients see it, when a node is stopped with SIGTERM under load, when it is taken back, and
  * when the whole cluster is restarted node by node; in both modes. Any request that fails is told: there should be none.
  */
-import { isWhole } from '../../../src/cluster/redundancy.js';
+import { isFullyRedundant } from '../../../src/cluster/redundancy.js';
 import { bufferCodec, DcacheClient } from '../../../src/index.js';
 import { ProcessCluster, type ClusterShape } from '../../support/process-cluster.js';
 import { median } from '../../../src/bench/measure/statistics.js';
@@ -135,7 +135,7 @@ function untilWhole(cluster: ProcessCluster): Promise<boolean | undefined> {
   const [asked = ''] = cluster.founders;
   return cluster.until(
     'all nodes have all that they should',
-    async () => isWhole(await cluster.status(asked)),
+    async () => isFullyRedundant(await cluster.status(asked)),
     RETURN_DEADLINE_MS,
   );
 }

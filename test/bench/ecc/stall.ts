@@ -4,7 +4,7 @@
  * one that looks at an uncommitted write has to wait for it.
  */
 import type { ClusterReport } from '../../../src/reports/cluster-report.js';
-import { isWhole } from '../../../src/cluster/redundancy.js';
+import { isFullyRedundant } from '../../../src/cluster/redundancy.js';
 import { median } from '../../../src/bench/measure/statistics.js';
 import { partitionOfSlot, slotOf } from '../../../src/cluster/slots.js';
 import { bufferCodec, DcacheClient } from '../../../src/index.js';
@@ -99,7 +99,11 @@ async function killUnderLoad(cluster: ProcessCluster, client: DcacheClient<Buffe
   const sample = { setMs: sets.takeLongestMs(), getMs: gets.takeLongestMs(), quietMs };
   await Promise.all([sets, gets, ...busy].map((lane) => lane.stop()));
   await cluster.start(nodeId);
-  await cluster.until('the node is back', async () => isWhole(await cluster.status(nodeId)), RECOVERY_DEADLINE_MS);
+  await cluster.until(
+    'the node is back',
+    async () => isFullyRedundant(await cluster.status(nodeId)),
+    RECOVERY_DEADLINE_MS,
+  );
   return sample;
 }
 
@@ -113,7 +117,7 @@ interface Choice {
 async function choose(cluster: ProcessCluster, victim: Victim): Promise<Choice> {
   const report = await cluster.until('the cluster is whole', async () => {
     const seen = await cluster.status('n1');
-    return isWhole(seen) && seen;
+    return isFullyRedundant(seen) && seen;
   });
   const leader = await cluster.leader();
   const nodeId = victim === 'primary that leads Raft' ? leader : (cluster.founders.find((id) => id !== leader) ?? '');

@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { addNode, fetchMap } from '../../../src/grpc/cluster-client.js';
 import type { MapReport } from '../../../src/cluster/map-report.js';
-import { isWhole } from '../../../src/cluster/redundancy.js';
+import { isFullyRedundant } from '../../../src/cluster/redundancy.js';
 import type { ClusterReport } from '../../../src/reports/cluster-report.js';
 import type { ProcessCluster } from '../../support/process-cluster.js';
 
@@ -49,17 +49,20 @@ async function untilAtRest(cluster: ProcessCluster, added: readonly string[], be
       if (moved > 0 || epochsOf(map) !== epochsOf(last)) changedAtMs = nowMs;
       moves += moved;
       last = map;
-      if (nowMs - changedAtMs < REST_MS || !added.every((id) => placesOf(map, id).total > 0)) return undefined;
+      if (nowMs - changedAtMs < REST_MS || !added.every((id) => shardCountsOf(map, id).total > 0)) return undefined;
       const report = await cluster.status('n1');
       // A large place takes longer than that to copy, and changes nothing in the map meanwhile.
-      if (report === undefined || !isWhole(report) || isCopying(report)) return undefined;
+      if (report === undefined || !isFullyRedundant(report) || isCopying(report)) return undefined;
       return { moves, movingSeconds: (movedAtMs - startedAtMs) / 1000, report };
     },
     DEADLINE_MS,
   );
 }
 
-export function placesOf({ groups }: MapReport, nodeId: string): { readonly data: number; readonly total: number } {
+export function shardCountsOf(
+  { groups }: MapReport,
+  nodeId: string,
+): { readonly data: number; readonly total: number } {
   const places = groups.flatMap(({ positions }) => positions).filter(({ holder }) => holder === nodeId);
   return { data: places.filter(({ role }) => role === 'data').length, total: places.length };
 }

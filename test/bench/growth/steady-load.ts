@@ -3,7 +3,7 @@ import { asDcacheError } from '../../../src/base/errors.js';
 import { Latencies } from '../../../src/bench/measure/latencies.js';
 import { closedLoop, openLoop, type SendOne } from '../../../src/bench/measure/load.js';
 import type { DcacheConnection } from '../../../src/bench/run/cache-connection.js';
-import { carryOut, inBatches } from '../../../src/bench/run/requests.js';
+import { execute, inBatches } from '../../../src/bench/run/requests.js';
 import { KEY_BYTES, keyOf, Values } from '../../../src/bench/workload/entries.js';
 import { KeySpace, RequestStream } from '../../../src/bench/workload/request-stream.js';
 import type { Workload } from '../../../src/bench/workload/workloads.js';
@@ -125,6 +125,6 @@ export class SteadyLoad {
   };
 
   private sendNext(): Promise<number> {
-    return carryOut(this.connection, this.stream.next(), this.values, this.keys);
+    return execute(this.connection, this.stream.next(), this.values, this.keys);
   }
 }

@@ -3,7 +3,7 @@ import { plainTable } from '../../../src/cli/tables.js';
 import { presentBytes } from '../../../src/base/amounts.js';
 import type { ClusterReport } from '../../../src/reports/cluster-report.js';
 import type { Taken } from './capacity.js';
-import { placesOf } from './grow.js';
+import { shardCountsOf } from './grow.js';
 import type { PhaseFigures } from './steady-load.js';
 
 export function phasesTable(phases: readonly PhaseFigures[]): string {
@@ -30,7 +30,7 @@ export function phasesTable(phases: readonly PhaseFigures[]): string {
 export function nodesTable({ nodes, map }: ClusterReport): string {
   const inOrder = nodes.toSorted((a, b) => a.nodeId.localeCompare(b.nodeId, 'en', { numeric: true }));
   const rows = inOrder.map(({ nodeId, keys, bytes }) => {
-    const { data, total } = map === undefined ? { data: 0, total: 0 } : placesOf(map, nodeId);
+    const { data, total } = map === undefined ? { data: 0, total: 0 } : shardCountsOf(map, nodeId);
     return { nodeId, data, total, keys, bytes };
   });
   const above = (amounts: readonly number[]): string => {

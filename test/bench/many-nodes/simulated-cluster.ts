@@ -170,8 +170,8 @@ export class SimulatedCluster {
     const report = { ...EMPTY_REPORT, mapIndex: this.index, freeBytes: 1e9, mostPlaces: 1_000, letGo, declarations };
     const heartbeat: Heartbeat = { ...report, nodeId, incarnation, zone, sequence: ++node.sequence, answeredIn: 1 };
     this.heartbeats++;
-    const underWay = new Set(this.proposed.flatMap(({ command }) => ('group' in command ? command.group : [])));
-    const context = { nowMs: this.nowMs, quorumContactMs: this.nowMs, lastLogIndex: this.index, underWay };
+    const inProgress = new Set(this.proposed.flatMap(({ command }) => ('group' in command ? command.group : [])));
+    const context = { nowMs: this.nowMs, quorumContactMs: this.nowMs, lastLogIndex: this.index, inProgress };
     let isNews = false;
     const reply = this.timed(() => {
       isNews = this.observer.isNews(heartbeat, this.nowMs);
@@ -187,8 +187,8 @@ export class SimulatedCluster {
 
   private plan(): void {
     this.hasNews = false;
-    const underWay = new Set(this.proposed.flatMap(({ command }) => ('group' in command ? command.group : [])));
-    const planned = this.timed(() => this.observer.plan(this.nowMs, underWay));
+    const inProgress = new Set(this.proposed.flatMap(({ command }) => ('group' in command ? command.group : [])));
+    const planned = this.timed(() => this.observer.plan(this.nowMs, inProgress));
     const dueMs = this.nowMs + COMMIT_MS;
     this.proposed = [...this.proposed, ...planned.map((command) => ({ command, dueMs }))];
   }

@@ -3,7 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { setPersist } from '../../../src/grpc/cluster-client.js';
 import { inBatches } from '../../../src/bench/run/requests.js';
 import { plainTable } from '../../../src/cli/tables.js';
-import { isWhole } from '../../../src/cluster/redundancy.js';
+import { isFullyRedundant } from '../../../src/cluster/redundancy.js';
 import { bufferCodec, DcacheClient, DcacheError } from '../../../src/index.js';
 import { ProcessCluster } from '../../support/process-cluster.js';
 import { fill, keyOf, valueOf } from '../ecc/entries.js';
@@ -89,7 +89,7 @@ class Trial {
     await this.cluster.until(`the cluster is whole, and on its disks with ${persist}`, async () => {
       const report = await this.cluster.status('n1');
       const disks = report?.nodes.map(({ ecc }) => ecc?.persistence) ?? [];
-      return isWhole(report) && disks.every((disk) => disk?.persist === persist && disk.unsavedGroups === 0);
+      return isFullyRedundant(report) && disks.every((disk) => disk?.persist === persist && disk.unsavedGroups === 0);
     });
   }
 }

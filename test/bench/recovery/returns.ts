@@ -1,6 +1,6 @@
 /** A node leaves and comes back, under load or not, and what that takes: told by the cluster's own reports and counters. */
 import type { ClusterReport } from '../../../src/reports/cluster-report.js';
-import { isWhole } from '../../../src/cluster/redundancy.js';
+import { isFullyRedundant } from '../../../src/cluster/redundancy.js';
 import { asDcacheError } from '../../../src/base/errors.js';
 import { cpuSecondsOf } from '../../../src/bench/measure/proc.js';
 import type { DcacheClient } from '../../../src/index.js';
@@ -180,7 +180,7 @@ async function watch(cluster: ProcessCluster, asked: string, nodeId: string, set
       }
       if (!hadBegun && firstStream !== undefined) delaysBefore = await loopDelays(cluster, cluster.founders);
       await pause(POLL_MS);
-      return isWhole(report);
+      return isFullyRedundant(report);
     },
     DEADLINE_MS,
   );

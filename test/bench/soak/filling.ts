@@ -33,7 +33,7 @@ export class Filling {
     } catch (error) {
       const { code } = asDcacheError(error);
       if (code === 'INTERNAL') throw error;
-      if (code === 'STORE_FULL') await this.makeRoom();
+      if (code === 'STORE_FULL') await this.makeSpace();
     }
   }
 
@@ -59,7 +59,7 @@ export class Filling {
     if (found !== value && this.there.has(key)) this.violations.push(`${key}: acknowledged, and not there as it was`);
   }
 
-  private async makeRoom(): Promise<void> {
+  private async makeSpace(): Promise<void> {
     this.refused++;
     const removed = [...this.there.keys()].slice(0, Math.ceil(this.there.size * REMOVED_SHARE));
     for (const key of removed) this.there.delete(key);

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { lossInWords, whatElse, whoIsNeeded } from '../../../src/cli/recover/accept-loss.js';
+import { describeLoss, whatElse, whoIsNeeded } from '../../../src/cli/recover/accept-loss.js';
 import { reportMap } from '../../../src/cluster/map-report.js';
 import { newMap } from '../../cluster/some-maps.js';
 import { clusterOf, DOWN } from '../some-reports.js';
@@ -8,7 +8,7 @@ const MAP = reportMap(newMap(3, 2), 7);
 const LOSS = { epoch: 1, over: ['n1', 'n3'], silent: ['n4'], survivors: ['n2', 'n5'], missing: [] };
 
 test('says of each group who is gone and what becomes of its partitions, and what that is of the whole', () => {
-  const text = lossInWords(
+  const text = describeLoss(
     [
       { ...LOSS, group: 0, fates: ['decoded', 'kept', 'decoded'] },
       { ...LOSS, group: 4, fates: ['kept', 'emptied', 'kept'] },
@@ -26,7 +26,7 @@ test('says of each group who is gone and what becomes of its partitions, and wha
 });
 
 test('says nothing of who is silent when nobody is', () => {
-  const text = lossInWords([{ ...LOSS, silent: [], group: 0, fates: ['decoded', 'kept', 'decoded'] }], MAP);
+  const text = describeLoss([{ ...LOSS, silent: [], group: 0, fates: ['decoded', 'kept', 'decoded'] }], MAP);
   expect(text).not.toContain('came back first');
 });
 

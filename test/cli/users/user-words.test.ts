@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { foresee } from '../../../src/cli/users/foresee.js';
-import { forTheNameless, userTable, whatHeMay } from '../../../src/cli/users/user-words.js';
+import { previewUserChange } from '../../../src/cli/users/foresee.js';
+import { anonymousAccessNote, userTable, describePermissions } from '../../../src/cli/users/user-words.js';
 import { reportUser } from '../../../src/service/cluster-admin.js';
 import { somePassword, user } from '../../cluster/some-users.js';
 
@@ -10,8 +10,8 @@ const prefixes = [Buffer.from('cart:'), Buffer.of(255)];
 
 test('users are shown with prefixes as people type them', () => {
   const shop = reportUser(user('shop', { role: 'write', prefixes, passwords: [somePassword(), somePassword()] }));
-  const visitor = reportUser(user('visitor', { role: 'read', passwords: [] }));
-  const rows = userTable([ANN, DEFAULT, shop, visitor]).split('\n');
+  const authContext = reportUser(user('visitor', { role: 'read', passwords: [] }));
+  const rows = userTable([ANN, DEFAULT, shop, authContext]).split('\n');
   expect(rows.map((row) => row.trim().split(/\s{2,}/))).toEqual([
     ['USER', 'ROLE', 'KEYS', 'SHOWS WHO HE IS BY'],
     ['ann', 'admin', 'all', 'a password'],
@@ -19,21 +19,23 @@ test('users are shown with prefixes as people type them', () => {
     ['shop', 'write', 'cart:* base64:/w==*', 'one of 2 passwords'],
     ['visitor', 'read', 'all', 'a certificate'],
   ]);
-  expect(whatHeMay(shop)).toBe('shop may read and write keys that begin with cart: or base64:/w==');
+  expect(describePermissions(shop)).toBe('shop may read and write keys that begin with cart: or base64:/w==');
 });
 
 test('it is told when clients that name no user are refused from then on, or nobody is any more', () => {
   const refused = expect.stringContaining('are refused from now on') as string;
-  expect(forTheNameless([], [ANN])).toEqual(refused);
-  expect(forTheNameless([ANN, DEFAULT], [ANN])).toEqual(refused);
-  expect(forTheNameless([], [DEFAULT])).toBeUndefined();
-  expect(forTheNameless([ANN], [ANN, DEFAULT])).toBeUndefined();
-  expect(forTheNameless([ANN], [])).toContain('everybody may do everything');
+  expect(anonymousAccessNote([], [ANN])).toEqual(refused);
+  expect(anonymousAccessNote([ANN, DEFAULT], [ANN])).toEqual(refused);
+  expect(anonymousAccessNote([], [DEFAULT])).toBeUndefined();
+  expect(anonymousAccessNote([ANN], [ANN, DEFAULT])).toBeUndefined();
+  expect(anonymousAccessNote([ANN], [])).toContain('everybody may do everything');
 });
 
 test('a change is foreseen, and refused as the cluster would refuse it', () => {
-  expect(foresee([ANN], { name: 'ann' }, 'add')).toEqual([{ ...ANN, passwords: 2 }]);
-  expect(foresee([ANN], { name: 'default', role: 'admin' }, 'none')).toEqual([ANN, DEFAULT]);
-  expect(() => foresee([], { name: 'bob', role: 'write' }, 'replace')).toThrow('the first user has to be an admin');
-  expect(() => foresee([ANN], { name: 'bob' }, 'replace')).toThrow('there is no user bob yet');
+  expect(previewUserChange([ANN], { name: 'ann' }, 'add')).toEqual([{ ...ANN, passwords: 2 }]);
+  expect(previewUserChange([ANN], { name: 'default', role: 'admin' }, 'none')).toEqual([ANN, DEFAULT]);
+  expect(() => previewUserChange([], { name: 'bob', role: 'write' }, 'replace')).toThrow(
+    'the first user has to be an admin',
+  );
+  expect(() => previewUserChange([ANN], { name: 'bob' }, 'replace')).toThrow('there is no user bob yet');
 });

@@ -39,7 +39,7 @@ const step: fc.Arbitrary<Step> = fc.oneof(
 );
 
 /** Carries out `step`, the same on both, as far as the state of the model allows it. */
-function carryOut(it: Step, model: MemoryRaftLog, logs: readonly RaftLog[]): void {
+function execute(it: Step, model: MemoryRaftLog, logs: readonly RaftLog[]): void {
   const { hardState } = model.initialState();
   const [last, base] = [model.lastIndex(), model.firstIndex() - 1];
   const snapshotIndex = model.snapshot().metadata.index;
@@ -103,7 +103,7 @@ test('the lmdb log reads like the plain one after any history', { timeout: 120_0
             open.log.append(batch({ hardState }));
           } else {
             // The memory model goes last, since the step is worked out from it.
-            carryOut(it, model, [open.log, model]);
+            execute(it, model, [open.log, model]);
           }
           compare(open.log, model);
         }

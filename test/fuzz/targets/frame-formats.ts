@@ -5,10 +5,10 @@ import fc from 'fast-check';
 import { FRAME_HEADER_BYTES, LinkFault, PAYLOAD_UNIT_BYTES, emptyFrame } from '../../../src/links/data/frame.js';
 import { FrameReader } from '../../../src/links/data/connection.js';
 import {
-  greetingFrame,
-  guestGreetingFrame,
-  readGreeting,
-  readGuestGreeting,
+  handshakeFrame,
+  clientHandshakeFrame,
+  readHandshake,
+  readClientHandshake,
   readRefusal,
   refusalFrame,
 } from '../../../src/links/data/greeting.js';
@@ -64,7 +64,7 @@ const someFrame = fc
 const someGreeting = fc
   .record({ self: fc.integer({ min: 1, max: 9 }), founded: fc.boolean(), k: fc.nat(20), m: fc.nat(10) })
   .map(({ self, founded, k, m }) =>
-    greetingFrame({ ...life(self), clusterId: () => (founded ? CLUSTER : ''), k, m }, node(2)),
+    handshakeFrame({ ...life(self), clusterId: () => (founded ? CLUSTER : ''), k, m }, node(2)),
   );
 const someRequests = fc.array(someAskedRequest, { minLength: 1, maxLength: 4 }).map(requestFrame);
 const someAnswers = fc
@@ -114,7 +114,7 @@ function readLink(input: Uint8Array): void {
     for (const { type, payload } of reader.take(input.slice(at, at + step))) {
       frames++;
       assert.equal(payload.length % PAYLOAD_UNIT_BYTES, 0);
-      if (type === 'greeting' || type === 'forwarding') readGreeting(payload);
+      if (type === 'greeting' || type === 'forwarding') readHandshake(payload);
       if (type === 'refusal') readRefusal(payload);
       if (type === 'messages') readMessages(payload);
       if (type === 'requests') readRequests(payload);
@@ -239,7 +239,7 @@ export const FRAME_TARGETS: readonly Target[] = [
     name: 'greeting',
     group: 'frames',
     specimens: someGreeting.map(payloadOf),
-    read: (payload) => void readGreeting(payload),
+    read: (payload) => void readHandshake(payload),
     isRefusal: isFault,
   },
   {
@@ -254,8 +254,8 @@ export const FRAME_TARGETS: readonly Target[] = [
     group: 'frames',
     specimens: fc
       .record({ clusterId: fc.string(), authorization: fc.string(), address: fc.string() })
-      .map((greeting) => payloadOf(guestGreetingFrame('pubsub', greeting))),
-    read: (payload) => void readGuestGreeting(payload),
+      .map((greeting) => payloadOf(clientHandshakeFrame('pubsub', greeting))),
+    read: (payload) => void readClientHandshake(payload),
     isRefusal: isFault,
   },
   {

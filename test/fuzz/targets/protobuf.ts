@@ -6,7 +6,7 @@ import { KvDefinition, KvReply, KvRequest, SessionRequest, SessionResponse } fro
 import { JoinResponse, RaftDefinition, Speaker } from '../../../src/grpc/generated/dcache/v1/raft.js';
 import { readReply, writeReply } from '../../../src/grpc/kv-replies.js';
 import { readRequest, writeRequest } from '../../../src/grpc/kv-requests.js';
-import { readJoinAnswer, readSpeaker, senderOf } from '../../../src/grpc/peer-messages.js';
+import { readJoinAnswer, readNodeIdentity, senderOf } from '../../../src/grpc/peer-messages.js';
 import { decodeRequest } from '../../../src/grpc/service-definition.js';
 import { ByteWriter } from '../../../src/base/byte-writer.js';
 import { DcacheError } from '../../../src/base/errors.js';
@@ -121,7 +121,7 @@ const SESSIONS: readonly Target[] = [
     'speaker',
     Speaker,
     fc.constantFrom('n1', 'n2').map((nodeId) => Speaker.encode(speaker(nodeId, { incarnation: 7 })).finish()),
-    (message) => void senderOf(readSpeaker(message)),
+    (message) => void senderOf(readNodeIdentity(message)),
   ),
   messageTarget(
     'answer to a join',

@@ -70,7 +70,7 @@ function tellings(bytes: Uint8Array): unknown[] {
     (name: string) =>
     (...args: readonly unknown[]): void =>
       void told.push([name, ...args.map(copy)]);
-  const visitor: EntryVisitor = {
+  const authContext: EntryVisitor = {
     open: tell('open'),
     put: tell('put'),
     move: tell('move'),
@@ -79,7 +79,7 @@ function tellings(bytes: Uint8Array): unknown[] {
     release: tell('release'),
     lose: tell('lose'),
   };
-  told.push(visitEntry(bytes, visitor));
+  told.push(visitEntry(bytes, authContext));
   return told;
 }
 

@@ -84,11 +84,11 @@ test('what comes in fast leaves every turn of the event loop to others as well',
     perTurn.push((perTurn.pop() ?? 0) + messages.length);
     handle(from, messages);
   };
-  const nextTurn = (): void => {
+  const nextIteration = (): void => {
     perTurn.push(0);
-    if (b.received.length < count) setImmediate(nextTurn);
+    if (b.received.length < count) setImmediate(nextIteration);
   };
-  setImmediate(nextTurn);
+  setImmediate(nextIteration);
   for (let index = 1; index <= count; index++) {
     a.links.send(b.self.nodeId, append(index, new Uint8Array(200 * 1024)));
   }

@@ -1,7 +1,7 @@
 /** What is done about bytes that are wrong, peers that fall silent and peers that do not read. */
 import { afterEach, describe, expect, test } from 'vitest';
 import { emptyFrame } from '../../../src/links/data/frame.js';
-import { greetingFrame } from '../../../src/links/data/greeting.js';
+import { handshakeFrame } from '../../../src/links/data/greeting.js';
 import { framesOf } from '../../../src/links/data/message-frames.js';
 import { LIMITS } from '../../../src/base/limits.js';
 import type { DataMessage } from '../../../src/replication/messages.js';
@@ -34,7 +34,7 @@ class HandSpeaker {
   }
 
   static async open(a: LinkPeer): Promise<HandSpeaker> {
-    const server = await HandServer.open((end) => end.socket.write(greetingFrame(linkSelf('n2', 22), N1)));
+    const server = await HandServer.open((end) => end.socket.write(handshakeFrame(linkSelf('n2', 22), N1)));
     a.links.setPeers([server.peer('n2')]);
     return new HandSpeaker(server);
   }
@@ -50,7 +50,7 @@ class HandSpeaker {
 /** A peer played by hand that hears n1: it has connected and greeted. */
 async function greeted(a: LinkPeer): Promise<HandEnd> {
   const end = HandEnd.dial(a.address);
-  end.socket.write(greetingFrame(linkSelf('n2', 22), N1));
+  end.socket.write(handshakeFrame(linkSelf('n2', 22), N1));
   await waitFor('it is greeted back', () => end.types.includes('greeting'));
   return end;
 }
@@ -60,7 +60,7 @@ describe('wrong bytes', () => {
     ['of a port scanner', 'GET / HTTP/1.1\r\nHost: localhost\r\n\r\n', 'garbage'],
     ['of a frame larger than a greeting', frameOf(append(1, new Uint8Array(5_000))), 'oversize'],
     ['of messages without a greeting', frameOf(append(1)), 'malformed'],
-    ['with a flipped bit', withFlippedBit(greetingFrame(linkSelf('n2'), N1), 300), 'checksum'],
+    ['with a flipped bit', withFlippedBit(handshakeFrame(linkSelf('n2'), N1), 300), 'checksum'],
   ])('%s instead of a greeting end the connection', async (_, bytes, reason) => {
     const a = await LinkPeer.open(linkSelf('n1'));
     const end = HandEnd.dial(a.address);
@@ -107,7 +107,7 @@ describe('wrong bytes', () => {
   test('a second greeting, and a frame whose messages cannot be read, are faults', async () => {
     const a = await LinkPeer.open(linkSelf('n1'));
     const speaker = await HandSpeaker.open(a);
-    for (const frame of [greetingFrame(linkSelf('n2', 22), N1), emptyFrame('messages')]) {
+    for (const frame of [handshakeFrame(linkSelf('n2', 22), N1), emptyFrame('messages')]) {
       const end = await speaker.next();
       end.socket.write(frame);
       await waitFor('the connection ends', () => end.closed);
@@ -117,7 +117,7 @@ describe('wrong bytes', () => {
 
   test('whoever hears has nothing to say but its greeting', async () => {
     const a = await LinkPeer.open(linkSelf('n1'));
-    for (const frame of [greetingFrame(linkSelf('n2', 22), N1), frameOf(append(1))]) {
+    for (const frame of [handshakeFrame(linkSelf('n2', 22), N1), frameOf(append(1))]) {
       const end = await greeted(a);
       end.socket.write(frame);
       await waitFor('the connection ends', () => end.closed);
@@ -139,7 +139,7 @@ describe('wrong bytes', () => {
 });
 
 describe('silence', () => {
-  const QUICK = { ...FAST, pulseMs: 10, greetingMs: 60 };
+  const QUICK = { ...FAST, keepaliveMs: 10, greetingMs: 60 };
 
   test('a stranger that says nothing is hung up on', async () => {
     const a = await LinkPeer.open(linkSelf('n1'), QUICK);
@@ -178,7 +178,7 @@ describe('silence', () => {
 
   async function greetedProbe(b: LinkPeer): Promise<HandEnd> {
     const end = HandEnd.dial(b.address);
-    end.socket.write(greetingFrame(linkSelf('n3', 3), N2));
+    end.socket.write(handshakeFrame(linkSelf('n3', 3), N2));
     await waitFor('it is greeted back', () => end.types.includes('greeting'));
     return end;
   }
@@ -190,7 +190,7 @@ describe('a peer that does not read', () => {
   async function deafPeer(a: LinkPeer): Promise<HandEnd> {
     const end = HandEnd.dial(a.address);
     end.socket.pause();
-    end.socket.write(greetingFrame(linkSelf('n2', 22), N1));
+    end.socket.write(handshakeFrame(linkSelf('n2', 22), N1));
     await waitFor('n2 has greeted', () => a.links.connectedTo(N2) === 22);
     return end;
   }

@@ -1,7 +1,7 @@
 /** Who is not linked with whom, and what either end is told of it. */
 import { afterEach, expect, test } from 'vitest';
 import { sealFrame } from '../../../src/links/data/frame.js';
-import { greetingFrame, type LinkSelf, refusalFrame, readRefusal } from '../../../src/links/data/greeting.js';
+import { handshakeFrame, type LinkSelf, refusalFrame, readRefusal } from '../../../src/links/data/greeting.js';
 import { crc32 } from 'node:zlib';
 import { waitFor } from '../../support/wait-for.js';
 import { CLUSTER, closeAll, HandEnd, HandServer, LinkPeer, linkSelf, nodeId } from './link-peer.js';
@@ -49,7 +49,7 @@ test('a node that has not been founded refuses without a word in the log, and li
 
 test('the end that makes a connection refuses a node that takes it for another', async () => {
   const a = await LinkPeer.open(linkSelf('n1'));
-  const b = await HandServer.open((end) => end.socket.write(greetingFrame(linkSelf('n4'), nodeId('n1'))));
+  const b = await HandServer.open((end) => end.socket.write(handshakeFrame(linkSelf('n4'), nodeId('n1'))));
   a.links.setPeers([b.peer('n2')]);
   await waitFor('the other end is told', () => b.ends[0]?.types.includes('refusal') === true);
   expect(a.warnings).toEqual([expect.stringMatching(/should be n2, but is n4/)]);
@@ -66,7 +66,7 @@ function ofNextVersion(frame: Uint8Array): Uint8Array {
 test('a node that speaks another version is told so', async () => {
   const a = await LinkPeer.open(linkSelf('n1'));
   const later = HandEnd.dial(a.address);
-  later.socket.write(ofNextVersion(greetingFrame(linkSelf('n2'), nodeId('n1'))));
+  later.socket.write(ofNextVersion(handshakeFrame(linkSelf('n2'), nodeId('n1'))));
   await waitFor('it was refused', () => later.closed);
   expect(later.frames.map(({ payload }) => readRefusal(payload))).toEqual([
     { reason: 'version', message: 'n1 speaks version 2 of the data link: run the same version of dcache on both' },

@@ -8,7 +8,7 @@ import { ClientServer } from '../../../src/grpc/client-server.js';
 import { LargeValueBudgets } from '../../../src/grpc/session-uploads.js';
 import { MetricsRecorder } from '../../../src/metrics/recorder.js';
 import { NULL_LOGGER } from '../../../src/base/log.js';
-import { NODE_VISITOR } from '../../../src/service/access.js';
+import { NODE_AUTH_CONTEXT } from '../../../src/service/access.js';
 import type { KvReply, KvRequest } from '../../../src/store/requests.js';
 import { FakeCache, NO_ADMIN } from '../../support/fake-cache.js';
 import { recordingLogger } from '../../support/recording-logger.js';
@@ -61,7 +61,7 @@ export class AskedNode {
       self,
       handler: NO_DATA,
       onForwarding: (connection, { nodeId: name }) => {
-        return node.forwardingServer.take(connection, { name, visitor: NODE_VISITOR, forwards: true });
+        return node.forwardingServer.take(connection, { name, authContext: NODE_AUTH_CONTEXT, forwards: true });
       },
       logger: NULL_LOGGER,
       metrics: new MetricsRecorder(),
@@ -107,10 +107,10 @@ export class Asker {
   /** Time that has passed for it without anybody waiting. */
   skippedMs = 0;
 
-  constructor(self = linkSelf('n1'), pulseMs = FAST.pulseMs) {
+  constructor(self = linkSelf('n1'), keepaliveMs = FAST.keepaliveMs) {
     const { logger, metrics } = this;
     const scheduler = { ...eventLoopScheduler, nowMs: () => eventLoopScheduler.nowMs() + this.skippedMs };
-    this.forwarder = new LinkForwarder({ self, logger, metrics, scheduler, timings: { ...FAST, pulseMs } });
+    this.forwarder = new LinkForwarder({ self, logger, metrics, scheduler, timings: { ...FAST, keepaliveMs } });
     opened.push(this.forwarder);
   }
 

@@ -1,7 +1,7 @@
 /** Who may ask on a link to the client port, and what. */
 import { connect } from 'node:net';
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
-import type { AskingLink, LinkEnd } from '../../../src/links/forwarding/asking-link.js';
+import type { RpcClient, LinkEnd } from '../../../src/links/forwarding/asking-link.js';
 import { dialClientLink } from '../../../src/links/forwarding/client-link.js';
 import { ClientServer } from '../../../src/grpc/client-server.js';
 import { LargeValueBudgets } from '../../../src/grpc/session-uploads.js';
@@ -45,7 +45,7 @@ const GET: KvRequest = { type: 'get', key };
 const DELETE: KvRequest = { type: 'delete', key, condition: { type: 'always' } };
 
 /** A link that stands, or how it has ended. */
-async function dial(credentials: ClientCredentials = {}, clusterId = CLUSTER): Promise<AskingLink | LinkEnd> {
+async function dial(credentials: ClientCredentials = {}, clusterId = CLUSTER): Promise<RpcClient | LinkEnd> {
   let end: LinkEnd | undefined;
   const link = dialClientLink(address, {
     clusterId,
@@ -57,7 +57,7 @@ async function dial(credentials: ClientCredentials = {}, clusterId = CLUSTER): P
   return end ?? link ?? expect.unreachable();
 }
 
-async function ask(link: AskingLink | LinkEnd, request: KvRequest): Promise<KvReply> {
+async function ask(link: RpcClient | LinkEnd, request: KvRequest): Promise<KvReply> {
   if ('type' in link) throw new Error(link.cause);
   return new Promise((onReply, onFailure) => link.ask(request, 10_000, { onReply, onFailure }));
 }

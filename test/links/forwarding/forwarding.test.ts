@@ -5,7 +5,7 @@ import { LIMITS } from '../../../src/base/limits.js';
 import { ALWAYS, FOREVER, type KvReply, type KvRequest } from '../../../src/store/requests.js';
 import { waitFor } from '../../support/wait-for.js';
 import { closeAll, HandServer, linkSelf, nodeId } from '../data/link-peer.js';
-import { greetingFrame } from '../../../src/links/data/greeting.js';
+import { handshakeFrame } from '../../../src/links/data/greeting.js';
 import { AskedNode, Asker, closeNodes } from './asked-node.js';
 import { forward } from '../../support/callers.js';
 
@@ -75,13 +75,13 @@ describe('a forwarding link', () => {
     node.answer = () => ({
       type: 'transaction',
       replies: [{ type: 'get', value: value(place), version: 1 }],
-      told: value(place++),
+      encodedReply: value(place++),
     });
     const replies: KvReply[] = [];
     for (let i = 0; i < 5; i++) replies.push(await ask(requests));
     const shown = replies.map((reply) => {
       const [first] = (reply.type === 'transaction' && reply.replies) || [];
-      return [first?.type === 'get' && first.value, reply.type === 'transaction' && reply.told].map(String);
+      return [first?.type === 'get' && first.value, reply.type === 'transaction' && reply.encodedReply].map(String);
     });
     expect(shown).toEqual(replies.map((_, i) => [String(new Uint8Array(value(i))), String(new Uint8Array(value(i)))]));
   });
@@ -241,7 +241,7 @@ describe('an end that does not do its part', () => {
   /** Greets as n2 and then does nothing. */
   async function deafNode(): Promise<{ hand: HandServer; node: AskedNode }> {
     const hand = await HandServer.open((end) => {
-      end.socket.write(greetingFrame(linkSelf('n2'), nodeId('n1'), 'forwarding'));
+      end.socket.write(handshakeFrame(linkSelf('n2'), nodeId('n1'), 'forwarding'));
       end.socket.pause();
     });
     const node = await AskedNode.open(linkSelf('n2'), { address: hand.peer('n2').dataAddress });

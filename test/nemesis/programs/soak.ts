@@ -78,7 +78,7 @@ function describe({ acknowledged, lost, left, repeated, stoppedWorkers }: Tally)
   return `${acknowledged} jobs acknowledged, ${ofJobs}; ${stoppedWorkers} of ${WORKERS} workers have stopped`;
 }
 
-interface SoakParts {
+interface SoakDeps {
   readonly command: readonly string[];
   readonly servers: Servers;
   readonly port: number;
@@ -88,15 +88,15 @@ interface SoakParts {
 
 class Soak {
   kills = 0;
-  private readonly parts: SoakParts;
+  private readonly deps: SoakDeps;
   private readonly processes: NodeProcess[] = [];
 
-  constructor(parts: SoakParts) {
-    this.parts = parts;
+  constructor(deps: SoakDeps) {
+    this.deps = deps;
   }
 
   async play(patienceMs: number): Promise<Tally> {
-    const { servers, port, jobs } = this.parts;
+    const { servers, port, jobs } = this.deps;
     const balancer = await balance(servers, port);
     try {
       const workers = Array.from({ length: WORKERS }, (_, i) => this.start('work', `worker-${i + 1}`));
@@ -129,7 +129,7 @@ class Soak {
   }
 
   private async kill(): Promise<void> {
-    const { servers } = this.parts;
+    const { servers } = this.deps;
     const dead = servers.names.map((name) => servers.processOf(name)).find(({ running }) => !running);
     if (dead !== undefined) throw new Finding('defect', `${dead.name} ${await dead.ended}:\n${dead.tail()}`);
     const victims = ++this.kills === KILL_OF_ALL ? servers.names : [await servers.leader()];
@@ -139,7 +139,7 @@ class Soak {
   }
 
   private start(role: 'add' | 'work' | 'left', name: string = role): NodeProcess {
-    const { command, port, jobs, folder } = this.parts;
+    const { command, port, jobs, folder } = this.deps;
     const file = join(folder, `${name}.jobs`);
     writeFileSync(file, '');
     const args = [role, port, file, jobs, jobs / ADDING_SECONDS].map(String);
@@ -149,7 +149,7 @@ class Soak {
   }
 
   private notesOf({ name }: NodeProcess): number[] {
-    return readFileSync(join(this.parts.folder, `${name}.jobs`), 'utf8')
+    return readFileSync(join(this.deps.folder, `${name}.jobs`), 'utf8')
       .split('\n')
       .slice(0, -1)
       .map(Number);

@@ -37,13 +37,15 @@ test.each(COMMANDS)('commands like %s come to the same in one script as each in 
   fc.assert(
     fc.property(fc.array(call, { minLength: 20, maxLength: 70 }), fc.nat(15), (calls, stored) => {
       const lines = calls.map(([text, numbers], place) => filled(text, numbers, place));
-      const told = (scripts: readonly (readonly string[])[]): string => {
+      const encodedReply = (scripts: readonly (readonly string[])[]): string => {
         const cache = new EmptyCache();
         const run = (args: readonly string[]): string =>
           cache.run(CALLS, { keys: KEYS, args }).replace(/^\*\d+\r\n/, '');
         return [...scripts, CONTENTS].map(run).join('');
       };
-      expect(told([lines.slice(0, stored), lines.slice(stored)])).toBe(told(lines.map((line) => [line])));
+      expect(encodedReply([lines.slice(0, stored), lines.slice(stored)])).toBe(
+        encodedReply(lines.map((line) => [line])),
+      );
     }),
     { numRuns: runs(60) },
   );

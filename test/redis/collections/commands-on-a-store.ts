@@ -18,11 +18,11 @@ export class CommandsOnAStore {
     const requests = [key, ...keysAmong(command, args)].map((each) => ({ type: 'get', key: each }) as const);
     const program = encodeCommands({ watched: [], commands: [[name as Buffer, ...args]], protocol });
     engine.begin((read) => store.read(read, nowMs), nowMs, undefined, true);
-    const { told } = engine.run({ program, readsOnly: false }, requests);
+    const { encodedReply } = engine.run({ program, readsOnly: false }, requests);
     const done = store.apply({ type: 'transaction', key, unchanged: engine.seen, requests: engine.changes() });
     if (done.type !== 'transaction' || done.replies === null) throw new Error('the keys are as they were seen');
     if (done.replies.some(({ type }) => type === 'rejected')) throw new Error('the store does what the draft has done');
-    const replies = decodeReplies(told);
+    const replies = decodeReplies(encodedReply);
     if (!Array.isArray(replies)) throw new Error(`${name.toString()} is not carried out at once`);
     return Buffer.from((replies as readonly Uint8Array[])[0] ?? []).toString('latin1');
   }

@@ -95,12 +95,12 @@ test.each([
   ['ZADD k #', 'ZREMRANGEBYRANK k 1 -11', ':1489', 'ZRANGE k 1 1', ' 1490.'],
 ])(
   'after %s, %s comes to the same in steps where it is too much for one',
-  async (adding, removal, told, read, found) => {
+  async (adding, removal, encodedReply, read, found) => {
     await fill(adding);
     meanwhile = () => {
       if (asked.length === 1) throw new DcacheError('VALUE_TOO_LARGE', 'too many buckets');
     };
-    expect(await lines(removal, read)).toEqual([told, expect.stringContaining(found)]);
+    expect(await lines(removal, read)).toEqual([encodedReply, expect.stringContaining(found)]);
     expect(asked.length).toBeGreaterThan(6);
   },
 );

@@ -36,12 +36,12 @@ test('whatever is done, members are in the order of their scores, and have these
           return result;
         });
       let plain: ScoredMember[] = [];
-      const told = (members: readonly ScoredMember[]): unknown =>
+      const encodedReply = (members: readonly ScoredMember[]): unknown =>
         members.map(({ member, score }) => [Buffer.from(member).toString(), score === 0 ? 0 : score]);
       for (const step of steps) {
         if (step.type === 'cut') {
           const gone = run((set) => set.remove(step.from, step.from + step.count));
-          expect(told(gone)).toEqual(told(plain.splice(step.from, step.count)));
+          expect(encodedReply(gone)).toEqual(encodedReply(plain.splice(step.from, step.count)));
           continue;
         }
         const member = Buffer.from(step.member);
@@ -57,8 +57,8 @@ test('whatever is done, members are in the order of their scores, and have these
       }
       run(function* (set) {
         expect(set.count).toBe(plain.length);
-        expect(told(yield* set.slice(0, set.count))).toEqual(told(plain));
-        for (const [place, scored] of plain.entries()) expect(yield* set.placeOf(scored)).toBe(place);
+        expect(encodedReply(yield* set.slice(0, set.count))).toEqual(encodedReply(plain));
+        for (const [place, scored] of plain.entries()) expect(yield* set.rankOf(scored)).toBe(place);
         expect(yield* set.placeOfScore(limit, false)).toBe(plain.filter(({ score }) => score < limit).length);
         expect(yield* set.placeOfScore(limit, true)).toBe(plain.filter(({ score }) => score <= limit).length);
         yield* set.remove(0, set.count);

@@ -20,7 +20,7 @@ import {
 import type { ReadKey } from '../../../src/store/draft-store.js';
 import { SegmentKvStore } from '../../../src/store/segment-kv-store.js';
 import { NO_CAP } from '../../../src/store/reclaim/memory-cap.js';
-import { KeyNews } from '../../../src/store/watch/key-news.js';
+import { KeyEventBuffer } from '../../../src/store/watch/key-news.js';
 import { KeyWatch } from '../../../src/store/watch/key-watch.js';
 
 export interface Call {
@@ -56,7 +56,7 @@ export function longIncrement(): ScriptedTransaction {
 
 /** What a script was answered, as text. */
 export function toldBy(reply: KvReply | undefined): string {
-  return reply?.type === 'transaction' ? Buffer.from(reply.told ?? []).toString('latin1') : `${reply?.type}`;
+  return reply?.type === 'transaction' ? Buffer.from(reply.encodedReply ?? []).toString('latin1') : `${reply?.type}`;
 }
 
 export class EmptyCache {
@@ -70,7 +70,7 @@ export class EmptyCache {
   isHere: (key: Uint8Array) => boolean = () => true;
 
   constructor(bounds?: Bounds, watch = new KeyWatch()) {
-    this.store = new SegmentKvStore({ news: new KeyNews(watch) });
+    this.store = new SegmentKvStore({ news: new KeyEventBuffer(watch) });
     this.store.setMemoryRules({ ...NO_CAP, knowsCollections: true });
     this.engine =
       bounds === undefined
@@ -81,13 +81,14 @@ export class EmptyCache {
 
   /** Runs a script, carries out what has come of it, and returns what it was answered. */
   run(text: string, call: Call = {}): string {
-    const { told } = this.carryOut(scripted(text, call));
-    return Buffer.from(told).toString('latin1');
+    const { encodedReply } = this.carryOut(scripted(text, call));
+    return Buffer.from(encodedReply).toString('latin1');
   }
 
   /** As the node does that leads the keys. */
   answer(request: KvRequest): KvReply {
-    if (isScripted(request)) return { type: 'transaction', replies: [], told: this.carryOut(request).told };
+    if (isScripted(request))
+      return { type: 'transaction', replies: [], encodedReply: this.carryOut(request).encodedReply };
     return isWrite(request) ? this.store.apply(request) : this.store.read(request, this.nowMs);
   }
 
@@ -105,11 +106,11 @@ export class EmptyCache {
     return { ...answer, ...long.effects() };
   }
 
-  private carryOut(request: ScriptedTransaction): { readonly told: Uint8Array } {
+  private carryOut(request: ScriptedTransaction): { readonly encodedReply: Uint8Array } {
     const { store, nowMs } = this;
     const { requests } = request;
     store.advanceTime(nowMs);
-    const { told, isStopped, unchanged, requests: changes } = this.onDraft(request);
+    const { encodedReply, isStopped, unchanged, requests: changes } = this.onDraft(request);
     const effects = { unchanged, requests: changes };
     if (!isStopped && effects.unchanged.length > 0) {
       const key = requests[0]?.key ?? new Uint8Array();
@@ -117,7 +118,7 @@ export class EmptyCache {
       if (reply.type === 'rejected') throw new DcacheError(reply.code, reply.message);
       if (reply.type !== 'transaction' || reply.replies === null) throw new Error('its keys are as it has seen them');
     }
-    return { told };
+    return { encodedReply };
   }
 
   get(key: string): string | null {

@@ -46,8 +46,8 @@ describe('what remains of a script', () => {
   test('that goes on for too long is nothing', () => {
     const cache = new EmptyCache({ steps: 10_000, bytes: 1_000_000 });
     cache.set('k', 'before');
-    const told = cache.run("redis.call('SET', KEYS[1], 'after') while true do pcall(error) end", ONE);
-    expect(told).toBe('-ERR the script takes too much time and was stopped; nothing is done\r\n');
+    const encodedReply = cache.run("redis.call('SET', KEYS[1], 'after') while true do pcall(error) end", ONE);
+    expect(encodedReply).toBe('-ERR the script takes too much time and was stopped; nothing is done\r\n');
     expect(cache.get('k')).toBe('before');
     expect(cache.run("return redis.call('GET', KEYS[1])", ONE)).toBe('$6\r\nbefore\r\n');
   });
@@ -92,8 +92,8 @@ describe('what remains of a script', () => {
 
   test('that takes too much memory is nothing', () => {
     const cache = new EmptyCache({ steps: Infinity, bytes: 1_000_000 });
-    const told = cache.run("redis.call('SET', KEYS[1], 1) local s = 'x' while true do s = s .. s end", ONE);
-    expect(told).toBe('-ERR the script takes too much memory and was stopped; nothing is done\r\n');
+    const encodedReply = cache.run("redis.call('SET', KEYS[1], 1) local s = 'x' while true do s = s .. s end", ONE);
+    expect(encodedReply).toBe('-ERR the script takes too much memory and was stopped; nothing is done\r\n');
     expect(cache.get('k')).toBeNull();
   });
 
@@ -116,8 +116,8 @@ describe('what remains of a script', () => {
     "local t = string.rep('x', 100000) for i = 1, 9 do t = {t, t, t, t} end return t",
   ])('that answers too much is nothing: %s', (text) => {
     const cache = new EmptyCache();
-    const told = cache.run(`redis.call('SET', KEYS[1], 1) ${text}`, ONE);
-    expect(told).toBe('-ERR the script answers more than 1048576 bytes; nothing is done\r\n');
+    const encodedReply = cache.run(`redis.call('SET', KEYS[1], 1) ${text}`, ONE);
+    expect(encodedReply).toBe('-ERR the script answers more than 1048576 bytes; nothing is done\r\n');
     expect(cache.get('k')).toBeNull();
   });
 });
@@ -221,8 +221,8 @@ test('a defect of a command ends the script, and is in the log', () => {
   const engine = new ScriptRunner(new Map([...COMMANDS, ['get', { ...get, plan }]]), logger);
   const { script, requests } = scripted("return redis.pcall('GET', KEYS[1])", ONE);
   engine.begin(() => ({ type: 'get', value: null, version: 0 }), 0);
-  const { told, isStopped } = engine.run(script ?? { program: new Uint8Array(), readsOnly: true }, requests);
-  expect([Buffer.from(told).toString(), isStopped]).toEqual([
+  const { encodedReply, isStopped } = engine.run(script ?? { program: new Uint8Array(), readsOnly: true }, requests);
+  expect([Buffer.from(encodedReply).toString(), isStopped]).toEqual([
     '-ERR the script has come to a defect of the server; nothing is done\r\n',
     true,
   ]);
@@ -239,8 +239,8 @@ test('commands of a transaction are no script to older nodes, which say what to 
   const program = encodeCommands({ watched: [], commands: [[Buffer.from('PING')]], protocol: 2 });
   // How they read it.
   program[0] = 2;
-  const { told } = new EmptyCache().engine.run({ program, readsOnly: false }, []);
-  expect(Buffer.from(told).toString()).toContain('#!upgrade-all-nodes-first');
+  const { encodedReply } = new EmptyCache().engine.run({ program, readsOnly: false }, []);
+  expect(Buffer.from(encodedReply).toString()).toContain('#!upgrade-all-nodes-first');
 });
 
 test('commands that copy a large value again and again are not carried out at once', () => {
@@ -251,7 +251,7 @@ test('commands that copy a large value again and again are not carried out at on
     const program = encodeCommands({ watched: [], commands: Array.from({ length: copies }, () => copy), protocol: 2 });
     cache.engine.begin((read) => cache.store.read(read, cache.nowMs), cache.nowMs);
     const keys = ['a', 'b'].map((key) => ({ type: 'get', key: Buffer.from(key) }) as const);
-    return decodeReplies(cache.engine.run({ program, readsOnly: false }, keys).told);
+    return decodeReplies(cache.engine.run({ program, readsOnly: false }, keys).encodedReply);
   };
   expect(outcomeOf(3)).toHaveLength(3);
   expect(outcomeOf(100)).toBe('tooLarge');
@@ -273,7 +273,7 @@ test.each([
       const program = encodeCommands({ watched, commands, protocol: 2 });
       cache.engine.begin((read) => cache.store.read(read, cache.nowMs), cache.nowMs);
       const keys = ['a', 'b'].map((key) => ({ type: 'get', key: Buffer.from(key) }) as const);
-      return decodeReplies(cache.engine.run({ program, readsOnly: false }, keys).told);
+      return decodeReplies(cache.engine.run({ program, readsOnly: false }, keys).encodedReply);
     };
     expect(outcomeOf([line])).toBe('tooLarge');
     expect(outcomeOf([line, 'PING'])).toHaveLength(2);

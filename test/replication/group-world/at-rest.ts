@@ -11,7 +11,7 @@ import { LAYOUT, type GroupNode, type GroupNodes } from './group-nodes.js';
 import type { PromisedValues } from './promised-values.js';
 import type { SegmentRebuilds } from './segment-rebuilds.js';
 
-export interface GroupAtRestParts {
+export interface GroupAtRestDeps {
   readonly k: number;
   readonly codec: ErasureCodec;
   readonly nodes: GroupNodes;
@@ -21,15 +21,15 @@ export interface GroupAtRestParts {
 }
 
 export class GroupAtRest {
-  private readonly parts: GroupAtRestParts;
+  private readonly deps: GroupAtRestDeps;
 
-  constructor(parts: GroupAtRestParts) {
-    this.parts = parts;
+  constructor(deps: GroupAtRestDeps) {
+    this.deps = deps;
   }
 
   /** Nothing is left to be done. @param group as the newest map has it */
   isReached(group: Group): boolean {
-    const { k, nodes, links } = this.parts;
+    const { k, nodes, links } = this.deps;
     if (group.inSync.length < nodes.all.length || group.joining.length > 0) return false;
     for (let position = 0; position < k; position++) {
       const primary = nodes.serving(position)?.replica?.primary(position);
@@ -45,7 +45,7 @@ export class GroupAtRest {
 
   /** Throws when something of it does not hold. @param nowMs what has ended by then is no value any more */
   check(nowMs: number): void {
-    const { k, nodes } = this.parts;
+    const { k, nodes } = this.deps;
     for (let position = 0; position < k; position++) {
       const leader = nodes.serving(position);
       const state = leader?.replica?.state(position);
@@ -64,9 +64,9 @@ export class GroupAtRest {
   private checkValues(node: GroupNode, position: number, nowMs: number): void {
     const store = node.replica?.primary(position)?.store;
     assert(store !== undefined, 'the primary serves');
-    for (const [key, outcomes] of this.parts.promised.of(position)) {
+    for (const [key, outcomes] of this.deps.promised.of(position)) {
       const bytes = new TextEncoder().encode(key);
-      assert(this.parts.rebuilds.rebuildFor(node, position, bytes), 'a settled group can rebuild everything');
+      assert(this.deps.rebuilds.rebuildFor(node, position, bytes), 'a settled group can rebuild everything');
       const isHit = store.lookUp(bytes, nowMs) === 'hit';
       const value = isHit ? new TextDecoder().decode(store.entry.copyOfValue()) : undefined;
       const expected = [...outcomes].map((outcome) => outcome?.slice(0, 8)).join(' or ');
@@ -83,7 +83,7 @@ export class GroupAtRest {
       for (const [position, bytes] of stripe) {
         const whole = new Uint8Array(expected.length);
         whole.set(bytes);
-        this.parts.codec.fold(position, whole, parity.parityIndex, expected);
+        this.deps.codec.fold(position, whole, parity.parityIndex, expected);
       }
       const shard = parity.shard(number);
       const isSame = shard !== undefined && Buffer.compare(shard, expected) === 0;
@@ -93,7 +93,7 @@ export class GroupAtRest {
 
   /** What the primaries have sealed: bytes by position, by the number that they share. */
   private sealedStripes(): ReadonlyMap<number, ReadonlyMap<number, Uint8Array>> {
-    const { k, nodes } = this.parts;
+    const { k, nodes } = this.deps;
     const stripes = new Map<number, Map<number, Uint8Array>>();
     for (let position = 0; position < k; position++) {
       const table = nodes.serving(position)?.replica?.state(position)?.store.table;

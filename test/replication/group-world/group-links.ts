@@ -25,7 +25,7 @@ interface Pair {
 
 const LONGEST_STALL_STEPS = 1500;
 
-export interface GroupLinksParts {
+export interface GroupLinksDeps {
   readonly nodes: readonly GroupNode[];
   readonly prng: Prng;
   readonly nowMs: () => number;
@@ -40,13 +40,13 @@ export interface GroupLinksParts {
 export class GroupLinks {
   /** Connections that broke for no reason of the nodes'. */
   resets = 0;
-  private readonly parts: GroupLinksParts;
+  private readonly deps: GroupLinksDeps;
   /** Of all nodes, in a fixed order. They are looked at for every message. */
   private readonly all: readonly Pair[];
 
-  constructor(parts: GroupLinksParts) {
-    this.parts = parts;
-    const { nodes } = parts;
+  constructor(deps: GroupLinksDeps) {
+    this.deps = deps;
+    const { nodes } = deps;
     const linkTo = (from: GroupNode, to: GroupNode): Pair => ({
       from,
       to,
@@ -68,7 +68,7 @@ export class GroupLinks {
 
   /** One message arrives, of any link that has some. False if none has. */
   deliverOne(): boolean {
-    const { prng, steps, nowMs } = this.parts;
+    const { prng, steps, nowMs } = this.deps;
     const now = steps();
     const busy = this.all.filter((pair) => pair.link.queue.length > 0 && pair.link.stalledUntil <= now && isUp(pair));
     if (busy.length === 0) return false;
@@ -79,7 +79,7 @@ export class GroupLinks {
     if (message.type === 'shard-request' || message.type === 'shard-reply' || message.type === 'shard-suspect')
       return true;
     to.replica?.onMessage(from.self, structuredClone(message), nowMs());
-    this.parts.onDelivered(from.self, to, message);
+    this.deps.onDelivered(from.self, to, message);
     return true;
   }
 
@@ -89,7 +89,7 @@ export class GroupLinks {
 
   connectSome(): void {
     const broken = this.pairs().filter(({ link }) => !link.up);
-    if (broken.length > 0) this.connect(this.parts.prng.pick(broken));
+    if (broken.length > 0) this.connect(this.deps.prng.pick(broken));
   }
 
   /** A replica that has just come to be is told of the connections that its node has already. */
@@ -101,7 +101,7 @@ export class GroupLinks {
 
   /** As TCP does when a peer or the path to it is held up: all of it comes later. */
   stallSome(): void {
-    const { prng, steps } = this.parts;
+    const { prng, steps } = this.deps;
     const pairs = this.pairs();
     if (pairs.length === 0) return;
     const { link } = prng.pick(pairs);
@@ -115,14 +115,14 @@ export class GroupLinks {
   resetSome(): void {
     const working = this.pairs().filter(({ link }) => link.up);
     if (working.length === 0) return;
-    const { from, to } = this.parts.prng.pick(working);
+    const { from, to } = this.deps.prng.pick(working);
     this.resets++;
     this.reset(from, to);
   }
 
   /** To and from every other node. */
   resetAllOf(node: GroupNode): void {
-    for (const peer of this.parts.nodes) {
+    for (const peer of this.deps.nodes) {
       if (peer === node) continue;
       this.reset(node, peer);
       this.reset(peer, node);
@@ -146,8 +146,8 @@ export class GroupLinks {
     link.stalledUntil = 0;
     to.replica?.onIncoming(from.self);
     from.replica?.onConnected(to.self);
-    this.parts.onTold(from);
-    this.parts.onTold(to);
+    this.deps.onTold(from);
+    this.deps.onTold(to);
   }
 
   private reset(from: GroupNode, to: GroupNode): void {
@@ -157,8 +157,8 @@ export class GroupLinks {
     link.queue.length = 0;
     if (to.self !== undefined) from.replica?.onDisconnected(to.self);
     if (from.self !== undefined) to.replica?.onIncoming(from.self);
-    this.parts.onTold(from);
-    this.parts.onTold(to);
+    this.deps.onTold(from);
+    this.deps.onTold(to);
   }
 }
 

@@ -32,7 +32,7 @@ export interface GroupNode {
   effects: Effect[];
 }
 
-export interface GroupNodesParts {
+export interface GroupNodesDeps {
   readonly k: number;
   readonly m: number;
   readonly codec: ErasureCodec;
@@ -46,16 +46,16 @@ export class GroupNodes {
   readonly all: readonly GroupNode[];
   /** Whether memory is short for a moment now and then. */
   isRoomFitful = false;
-  private readonly parts: GroupNodesParts;
+  private readonly deps: GroupNodesDeps;
   private readonly roomPrng: Prng;
   /** Of the last life that has begun, of any node. */
   private incarnations = 0;
 
   /** All are up. */
-  constructor(parts: GroupNodesParts) {
-    this.parts = parts;
-    this.roomPrng = new Prng(parts.roomSeed);
-    this.all = Array.from({ length: parts.k + parts.m }, (_, i) => ({
+  constructor(deps: GroupNodesDeps) {
+    this.deps = deps;
+    this.roomPrng = new Prng(deps.roomSeed);
+    this.all = Array.from({ length: deps.k + deps.m }, (_, i) => ({
       nodeId: `n${i + 1}` as NodeId,
       self: undefined,
       replica: undefined,
@@ -79,7 +79,7 @@ export class GroupNodes {
 
   /** Whoever serves the partition, by its own account; any of them if several believe that they do. */
   serving(position: number): GroupNode | undefined {
-    const first = this.parts.prng.below(this.all.length);
+    const first = this.deps.prng.below(this.all.length);
     const inTurn = [...this.all.slice(first), ...this.all.slice(0, first)];
     return inTurn.find(({ replica }) => replica?.primary(position)?.serving === true);
   }
@@ -104,7 +104,7 @@ export class GroupNodes {
 
   /** The first map that names the group has come to `self`, which holds nothing. */
   newReplica(self: GroupMember, group: Group, effects: Effect[]): GroupReplica {
-    const { k, m, codec } = this.parts;
+    const { k, m, codec } = this.deps;
     const hash = new SipKeyHash({ low: 1, high: 2 });
     const parts = { self, k, m, hash, codec, memory: this.newMemory(), layout: LAYOUT, maxKeyBytes: MAX_KEY_BYTES };
     return new GroupReplica({ ...parts, port: recordingPort(effects) }, group);
@@ -112,7 +112,7 @@ export class GroupNodes {
 
   private newMemory(): NodeMemory {
     const memory = unlimitedMemory();
-    memory.hasRoom = () => !this.isRoomFitful || this.roomPrng.below(ROOM_ONE_IN) > 0;
+    memory.hasSpace = () => !this.isRoomFitful || this.roomPrng.below(ROOM_ONE_IN) > 0;
     return memory;
   }
 }

@@ -9,7 +9,7 @@ import type { GroupLinks } from './group-links.js';
 import type { GroupNode, GroupNodes } from './group-nodes.js';
 import type { MapLeader } from './map-leader.js';
 
-export interface MishapsParts {
+export interface MishapsDeps {
   readonly k: number;
   readonly prng: Prng;
   readonly nodes: GroupNodes;
@@ -25,25 +25,25 @@ export class Mishaps {
     outings: 0,
     shardResets: 0,
   };
-  private readonly parts: MishapsParts;
+  private readonly deps: MishapsDeps;
 
-  constructor(parts: MishapsParts) {
-    this.parts = parts;
+  constructor(deps: MishapsDeps) {
+    this.deps = deps;
   }
 
   crashSome(): void {
-    const { prng, nodes } = this.parts;
+    const { prng, nodes } = this.deps;
     this.crash(prng.below(nodes.all.length));
   }
 
   restartSome(): void {
-    const { prng, nodes } = this.parts;
+    const { prng, nodes } = this.deps;
     const down = nodes.all.filter(({ self }) => self === undefined);
     if (down.length > 0) nodes.start(prng.pick(down));
   }
 
   takeSomeOut(): void {
-    const { prng, nodes, leader } = this.parts;
+    const { prng, nodes, leader } = this.deps;
     const { nodeId } = prng.pick(leader.group.inSync);
     const place = nodes.all.findIndex((other) => other.nodeId === nodeId);
     this.takeOut(place);
@@ -51,7 +51,7 @@ export class Mishaps {
 
   /** As a scrub does that has found a shard wrong; or an acting primary, of which some owe nothing after that. */
   resetSomeShard(): void {
-    const { k, prng, nodes, leader } = this.parts;
+    const { k, prng, nodes, leader } = this.deps;
     const node = prng.pick(nodes.all);
     const { parity } = node.replica ?? {};
     const isMember = leader.group.inSync.some((member) => nodes.living(member) === node);
@@ -64,7 +64,7 @@ export class Mishaps {
 
   /** Not if too much would be lost. @param place from 0 */
   crash(place: number): void {
-    const { nodes, links } = this.parts;
+    const { nodes, links } = this.deps;
     const node = nodes.at(place);
     if (node.self === undefined || !this.mayLose(node)) return;
     this.counts.failovers++;
@@ -74,7 +74,7 @@ export class Mishaps {
 
   /** All connections of a node break, and can be made anew at once. */
   resetLinksOf(place: number): void {
-    this.parts.links.resetAllOf(this.parts.nodes.at(place));
+    this.deps.links.resetAllOf(this.deps.nodes.at(place));
   }
 
   /**
@@ -82,7 +82,7 @@ export class Mishaps {
    * that cannot be done now.
    */
   takeOut(place: number): boolean {
-    const { k, nodes, leader } = this.parts;
+    const { k, nodes, leader } = this.deps;
     const node = nodes.at(place);
     const { group } = leader;
     const member = group.inSync.find((each) => nodes.living(each) === node);
@@ -99,7 +99,7 @@ export class Mishaps {
 
   /** A bit flips in each segment in this state that node `place` has raw of `position`. Returns them. */
   flipBits(place: number, position: number, wanted: 'open' | 'sealed'): readonly Segment[] {
-    const { prng, nodes } = this.parts;
+    const { prng, nodes } = this.deps;
     const segments = [...(nodes.at(place).replica?.state(position)?.store.table.all() ?? [])];
     const flipped = segments.filter(({ state, isRaw, length }) => state === wanted && isRaw && length > 0);
     for (const { bytes, length } of flipped) {
@@ -111,7 +111,7 @@ export class Mishaps {
 
   /** Never more than m memories. Whoever owes segments to its shards counts as lost: the two come to the same for a stripe. */
   private mayLose(node: GroupNode): boolean {
-    const { k, nodes, leader } = this.parts;
+    const { k, nodes, leader } = this.deps;
     const left = leader.group.inSync.filter((member) => {
       const living = nodes.living(member);
       return living !== undefined && living !== node && (living.replica?.parity?.owed().length ?? 0) === 0;

@@ -20,13 +20,13 @@ export interface WriteUnderWay {
 export class PromisedValues {
   /** Writes that have been acknowledged. */
   acknowledged = 0;
-  private underWay: WriteUnderWay[] = [];
+  private inProgress: WriteUnderWay[] = [];
   /** What may be there, by position and key. */
   private readonly expected = new Map<number, Map<string, Set<Value>>>();
 
   onWritten(write: WriteUnderWay): void {
     const { position, key, value } = write;
-    this.underWay.push(write);
+    this.inProgress.push(write);
     const keys = this.expected.get(position) ?? new Map<string, Set<Value>>();
     this.expected.set(position, keys);
     const outcomes = keys.get(key) ?? new Set([undefined]);
@@ -37,12 +37,12 @@ export class PromisedValues {
   onCommitted(position: number, index: number, by: Primary | undefined): void {
     const isOver = (write: WriteUnderWay): boolean =>
       write.position === position && write.index <= index && write.by === by;
-    const over = this.underWay.filter(isOver);
+    const over = this.inProgress.filter(isOver);
     this.acknowledged += over.length;
-    this.underWay = this.underWay.filter((write) => !isOver(write));
+    this.inProgress = this.inProgress.filter((write) => !isOver(write));
     // In the order of the log: only the last value, and what is still under way, can be there.
     for (const { key, value } of over) {
-      const later = this.underWay.filter((write) => write.by === by && write.key === key);
+      const later = this.inProgress.filter((write) => write.by === by && write.key === key);
       this.expected.get(position)?.set(key, new Set([value, ...later.map((write) => write.value)]));
     }
   }

@@ -6,12 +6,12 @@ import {
   Activity,
   addCounts,
   bucketOf,
-  BusyKeys,
+  HotKeys,
   LATENCY_BUCKETS,
   percentile,
 } from '../../../src/reports/activity/activity.js';
 import {
-  busiestOf,
+  hottestOf,
   byClock,
   largestOf,
   momentsOf,
@@ -19,7 +19,7 @@ import {
   keptSamples,
   type NodeActivity,
 } from '../../../src/reports/activity/node-activity.js';
-import { MOST_SLOW_REQUESTS } from '../../../src/reports/activity/slow-requests.js';
+import { MAX_SLOW_REQUESTS } from '../../../src/reports/activity/slow-requests.js';
 import type { KvRequest } from '../../../src/store/requests.js';
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
@@ -51,7 +51,7 @@ describe('latencies', () => {
 describe('busy keys', () => {
   test('are found among a hundred thousand others, with about the right number', () => {
     const random = new Prng(1);
-    const keys = new BusyKeys(() => random.below(2 ** 20) / 2 ** 20);
+    const keys = new HotKeys(() => random.below(2 ** 20) / 2 ** 20);
     for (let i = 0; i < 100_000; i++) keys.onRequest({ type: 'get', key: bytes(i % 10 === 0 ? 'hot' : `key-${i}`) });
     keys.turn(5);
     const [first] = keys.busiest;
@@ -61,7 +61,7 @@ describe('busy keys', () => {
   });
 
   test('are those of the last window, and none while there is none', () => {
-    const keys = new BusyKeys(() => 0.5);
+    const keys = new HotKeys(() => 0.5);
     keys.onRequest({ type: 'get', key: bytes('a') });
     expect(keys.busiest).toEqual([]);
     keys.turn(5);
@@ -100,15 +100,15 @@ describe('the activity of a node', () => {
   });
 
   test('keeps the latest requests that took ten milliseconds and more', () => {
-    for (let i = 0; i < MOST_SLOW_REQUESTS + 5; i++) {
+    for (let i = 0; i < MAX_SLOW_REQUESTS + 5; i++) {
       activity.onFailure(get(`key-${i}`), 'DEADLINE_EXCEEDED', i % 2 === 0 ? 10 : 2_000, '10.0.0.1');
       activity.onFailure(get('fast'), 'DEADLINE_EXCEEDED', 9.9, '');
     }
     const slow = activity.slowRequests.all;
-    expect(slow).toHaveLength(MOST_SLOW_REQUESTS);
+    expect(slow).toHaveLength(MAX_SLOW_REQUESTS);
     expect(slow[0]).toEqual({
-      ...{ id: MOST_SLOW_REQUESTS + 4, atMs: 1_000, ms: 10, type: 'get' },
-      ...{ key: bytes(`key-${MOST_SLOW_REQUESTS + 4}`), code: 'DEADLINE_EXCEEDED', from: '10.0.0.1' },
+      ...{ id: MAX_SLOW_REQUESTS + 4, atMs: 1_000, ms: 10, type: 'get' },
+      ...{ key: bytes(`key-${MAX_SLOW_REQUESTS + 4}`), code: 'DEADLINE_EXCEEDED', from: '10.0.0.1' },
     });
   });
 
@@ -183,7 +183,7 @@ describe('several nodes together', () => {
         ],
       }),
     ];
-    expect(busiestOf(nodes)).toEqual([
+    expect(hottestOf(nodes)).toEqual([
       { key: a, requests: 5 },
       { key: b, requests: 4 },
     ]);

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import type { ClusterReport } from '../../../src/reports/cluster-report.js';
-import { explain, explanationInWords } from '../../../src/reports/status/explanation.js';
+import { explain, describeExplanation } from '../../../src/reports/status/explanation.js';
 import { startCommand } from '../../../src/reports/status/start-command.js';
 import { recoveryState } from '../../../src/recovery/recovery-state.js';
 import { applyAll, life, newMap } from '../../cluster/some-maps.js';
@@ -14,7 +14,7 @@ const explained = (cluster: ClusterReport) => explain(cluster, recoveryState(clu
 
 describe('an explanation', () => {
   test('of a cluster that is whole is one sentence', () => {
-    expect(explanationInWords(explained(clusterOf(MAP)))).toBe(
+    expect(describeExplanation(explained(clusterOf(MAP)))).toBe(
       'cluster 01234567, ecc mode, RS(2,1): serving; 1 more node may fail\n\nEverything is where it should be.',
     );
   });
@@ -30,7 +30,7 @@ describe('an explanation', () => {
       'start n1 on its machine, with the data folder that it had: dcache node start --id n1 --mode ecc --nodes 3 --k 2 --m 1',
       'or another machine in its place: the same with --replace and its own addresses',
     ]);
-    const text = explanationInWords(told);
+    const text = describeExplanation(told);
     expect(text).toContain('What is missing\n  - n1 does not answer\n');
     expect(text).toMatch(/In which order, and why\n {2}1\. Requests come first/);
   });
@@ -110,7 +110,7 @@ describe('an explanation', () => {
     expect(told.underWay).toEqual([
       'n3 sends n1 what it lacks: refills, 1.0 KiB of 4.0 KiB, 512 B a second, 6 s left, 2 of 3 groups in sync',
     ]);
-    expect(explanationInWords(told)).toContain('What you can do\n  - nothing: it goes on by itself');
+    expect(describeExplanation(told)).toContain('What you can do\n  - nothing: it goes on by itself');
   });
 
   test('of a node that was taken out for good says how somebody gets its places', () => {

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { heirsOf, partOf } from '../../../src/reports/status/node-places.js';
+import { successorsOf, partOf } from '../../../src/reports/status/node-places.js';
 import { applyAll, life, newMap } from '../../cluster/some-maps.js';
 import type { NodeReport } from '../../../src/reports/cluster-report.js';
 import { clusterOf, DOWN, eccOf, reportOf } from '../../cli/some-reports.js';
@@ -22,10 +22,10 @@ test('before places are counted, the first node that is up and holds none gets a
   const report = clusterOf(MAP);
   const spares = [reportOf(5, 'ecc'), reportOf(4, 'ecc', DOWN), reportOf(6, 'ecc')];
   const more = { ...report, nodes: [...report.nodes, ...spares] };
-  expect(heirsOf(report, 'n2')).toEqual({ nodes: [], withoutRoom: 0 });
-  expect(heirsOf(more, 'n2')).toEqual({ nodes: ['n5'], withoutRoom: 0 });
-  expect(heirsOf(more, 'n5')).toEqual({ nodes: [], withoutRoom: 0 });
-  expect(heirsOf(clusterOf(undefined), 'n2')).toEqual({ nodes: [], withoutRoom: 0 });
+  expect(successorsOf(report, 'n2')).toEqual({ nodes: [], withoutRoom: 0 });
+  expect(successorsOf(more, 'n2')).toEqual({ nodes: ['n5'], withoutRoom: 0 });
+  expect(successorsOf(more, 'n5')).toEqual({ nodes: [], withoutRoom: 0 });
+  expect(successorsOf(clusterOf(undefined), 'n2')).toEqual({ nodes: [], withoutRoom: 0 });
 });
 
 test('afterwards whoever has room gets some, and the rest waits', () => {
@@ -33,7 +33,7 @@ test('afterwards whoever has room gets some, and the rest waits', () => {
     reportOf(number, 'ecc', { ecc: eccOf(number, { mostPlaces }) });
   const heirs = (...others: NodeReport[]) => {
     const report = clusterOf(MAP);
-    return heirsOf({ ...report, clusterVersion: 2, nodes: [...report.nodes, ...others] }, 'n2');
+    return successorsOf({ ...report, clusterVersion: 2, nodes: [...report.nodes, ...others] }, 'n2');
   };
   expect(heirs(withRoom(4, 3), withRoom(5, 3))).toEqual({ nodes: ['n4', 'n5'], withoutRoom: 0 });
   expect(heirs(withRoom(4, 1), withRoom(5, 0))).toEqual({ nodes: ['n4'], withoutRoom: 2 });

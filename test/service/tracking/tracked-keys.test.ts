@@ -1,7 +1,7 @@
 /** A node with tracking clients and the primary of their keys, on virtual time. */
 import { beforeEach, expect, test } from 'vitest';
 import { LIMITS } from '../../../src/base/limits.js';
-import { TopologyNews } from '../../../src/service/topology.js';
+import { TopologyUpdates } from '../../../src/service/topology.js';
 import { Interest } from '../../../src/service/tracking/interest.js';
 import { TrackedKeys, type Tracker } from '../../../src/service/tracking/tracked-keys.js';
 import { KeyWatch } from '../../../src/store/watch/key-watch.js';
@@ -12,13 +12,13 @@ import { VirtualScheduler } from '../../support/virtual-scheduler.js';
 let scheduler: VirtualScheduler;
 let watch: KeyWatch;
 let tracked: TrackedKeys;
-let topology: TopologyNews;
+let topology: TopologyUpdates;
 let told: string[];
 let link: { delayMs: number; stands: boolean };
 
 beforeEach(() => {
   [scheduler, watch, told, link] = [new VirtualScheduler(), new KeyWatch(), [], { delayMs: 10, stands: true }];
-  topology = new TopologyNews(() => eccTopology(['here', 'there'], 1, ['there'], 1));
+  topology = new TopologyUpdates(() => eccTopology(['here', 'there'], 1, ['there'], 1));
   const interest = new Interest(watch, scheduler, async (keys) => {
     await new Promise<void>((resolve) => scheduler.after(link.delayMs, resolve));
     tracked.onChanged(keys);
@@ -60,7 +60,7 @@ test('a node that hangs is waited for once, and again when it has caught up', as
 test('what nobody may have watched is dropped', async () => {
   const tracker = await client();
   await tracked.track(tracker, 'a');
-  topology.maybeTell();
+  topology.maybePublish();
   link.stands = false;
   tracked.onLinkLost('there');
   await tracked.track(tracker, 'a');

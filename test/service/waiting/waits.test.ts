@@ -1,7 +1,7 @@
 /** Clients of several nodes in the lines of whichever leads their key, on virtual time. */
 import { beforeEach, expect, test } from 'vitest';
-import { TopologyNews } from '../../../src/service/topology.js';
-import { Lines } from '../../../src/service/waiting/lines.js';
+import { TopologyUpdates } from '../../../src/service/topology.js';
+import { WaitQueues } from '../../../src/service/waiting/lines.js';
 import { type Finding, type Wait, Waits } from '../../../src/service/waiting/waits.js';
 import { KeyWatch } from '../../../src/store/watch/key-watch.js';
 import { raftTopology } from '../../support/topology.js';
@@ -17,10 +17,10 @@ let served: string[];
 
 class FakeNode {
   readonly watch = new KeyWatch();
-  readonly links = new Map<string, ReturnType<Lines['open']>>();
-  readonly lines = new Lines(this.watch, scheduler);
+  readonly links = new Map<string, ReturnType<WaitQueues['open']>>();
+  readonly lines = new WaitQueues(this.watch, scheduler);
   private leader = 'a';
-  private readonly topology = new TopologyNews(() => raftTopology([], this.leader));
+  private readonly topology = new TopologyUpdates(() => raftTopology([], this.leader));
   private readonly waits = new Waits({
     ...{ topology: this.topology, scheduler },
     keeperAt: (address) => {
@@ -32,7 +32,7 @@ class FakeNode {
 
   follow(leader: string): void {
     this.leader = leader;
-    this.topology.maybeTell();
+    this.topology.maybePublish();
   }
 
   /** @param instead of taking an element that is there */

@@ -3,7 +3,7 @@
  * goes the answer to the greeting. While the network lets nothing through they wait, as retransmission has it, until the
  * connection is given up.
  */
-import { refuseGreeting, type Greeting } from '../../../src/links/data/greeting.js';
+import { refuseHandshake, type Handshake } from '../../../src/links/data/greeting.js';
 import type { GroupMember } from '../../../src/cluster/cluster-map.js';
 import type { DataMessage } from '../../../src/replication/messages.js';
 import type { DataNet } from './data-net.js';
@@ -24,11 +24,11 @@ export interface ConnectionEvents {
   onBroken(): void;
 }
 
-export interface ConnectionParts {
+export interface ConnectionDeps {
   readonly net: DataNet;
   readonly from: SimDataLinks;
   readonly to: { readonly address: string; readonly host: string };
-  readonly greeting: Greeting;
+  readonly greeting: Handshake;
   readonly events: ConnectionEvents;
 }
 
@@ -37,7 +37,7 @@ export class DataConnection {
   private readonly from: SimDataLinks;
   private readonly toAddress: string;
   private readonly toHost: string;
-  private readonly greeting: Greeting;
+  private readonly greeting: Handshake;
   private readonly events: ConnectionEvents;
   private readonly breakMs: number;
   private to: SimDataLinks | undefined;
@@ -55,7 +55,7 @@ export class DataConnection {
   private silentSinceMs: number | undefined;
   private readonly forget: (() => void)[] = [];
 
-  constructor({ net, from, to, greeting, events }: ConnectionParts) {
+  constructor({ net, from, to, greeting, events }: ConnectionDeps) {
     this.net = net;
     this.from = from;
     this.toAddress = to.address;
@@ -111,7 +111,7 @@ export class DataConnection {
     this.to = to;
     this.forget.push(to.thread.whenEnded(() => this.break()));
     to.thread.post(() => {
-      if (refuseGreeting(to.linkSelf, this.greeting) !== undefined) return this.break();
+      if (refuseHandshake(to.linkSelf, this.greeting) !== undefined) return this.break();
       this.net.onAgreed(to, this.from);
       this.greeted = true;
       to.onGreeting(this, this.from.self);

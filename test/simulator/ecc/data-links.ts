@@ -18,8 +18,8 @@ import { ByteWriter } from '../../../src/base/byte-writer.js';
 import type { Incarnation, NodeId } from '../../../src/base/ids.js';
 import type { Prng } from '../../../src/base/prng.js';
 import { sameMember, type GroupMember } from '../../../src/cluster/cluster-map.js';
-import { TURNS_CLUSTER_VERSION } from '../../../src/cluster/cluster-version.js';
-import { readTurn, writeTurn } from '../../../src/replication/turn-codec.js';
+import { BATCHED_APPENDS_CLUSTER_VERSION } from '../../../src/cluster/cluster-version.js';
+import { decodeMessageBatch, encodeMessageBatch } from '../../../src/replication/turn-codec.js';
 import { type DataMessage, isKept } from '../../../src/replication/messages.js';
 import type { SimThread } from '../thread.js';
 import type { DataConnection } from './data-connection.js';
@@ -30,7 +30,7 @@ const LONGEST_PAUSE_MS = 1_000;
 /** Of the messages, this part is compared with itself after the way. */
 const COMPARE_ONE_IN = 8;
 
-export interface DataLinksParts {
+export interface DataLinksDeps {
   readonly net: DataNet;
   readonly host: string;
   readonly cluster: string;
@@ -67,22 +67,22 @@ export class SimDataLinks implements DataLinks {
   readonly self: GroupMember;
   /** As it greets, and looks at greetings. */
   readonly linkSelf: LinkSelf;
-  private readonly parts: DataLinksParts;
+  private readonly deps: DataLinksDeps;
   private readonly links = new Map<NodeId, Link>();
   /** By node, the newest connection that it has made to this one. */
   private readonly incoming = new Map<NodeId, { readonly connection: DataConnection; readonly from: GroupMember }>();
   private closed = false;
 
-  constructor(parts: DataLinksParts) {
-    this.parts = parts;
-    this.host = parts.host;
-    this.cluster = parts.cluster;
-    this.address = parts.address;
-    this.thread = parts.thread;
-    const { nodeId, incarnation } = parts.self;
+  constructor(deps: DataLinksDeps) {
+    this.deps = deps;
+    this.host = deps.host;
+    this.cluster = deps.cluster;
+    this.address = deps.address;
+    this.thread = deps.thread;
+    const { nodeId, incarnation } = deps.self;
     this.self = { nodeId, incarnation };
-    this.linkSelf = parts.self;
-    parts.net.listen(this);
+    this.linkSelf = deps.self;
+    deps.net.listen(this);
   }
 
   setPeers(peers: readonly DataPeer[]): void {
@@ -116,10 +116,10 @@ export class SimDataLinks implements DataLinks {
     if (link?.remote === undefined) return;
     link.waiting.push(copyOfBulk(message));
     if (link.waiting.length > 1) return;
-    this.parts.buffers.pause();
+    this.deps.buffers.pause();
     this.thread.soon(() => {
       this.flush(link);
-      this.parts.buffers.resume();
+      this.deps.buffers.resume();
     });
   }
 
@@ -156,8 +156,8 @@ export class SimDataLinks implements DataLinks {
     const before = this.incoming.get(from.nodeId);
     this.incoming.set(from.nodeId, { connection, from });
     before?.connection.close();
-    if (before !== undefined && !sameMember(before.from, from)) this.parts.handler.onIncoming(before.from);
-    this.parts.handler.onIncoming(from);
+    if (before !== undefined && !sameMember(before.from, from)) this.deps.handler.onIncoming(before.from);
+    this.deps.handler.onIncoming(from);
     const link = this.links.get(from.nodeId);
     if (link !== undefined) this.hurry(link, from);
   }
@@ -166,18 +166,18 @@ export class SimDataLinks implements DataLinks {
   onIncomingEnded(connection: DataConnection, from: GroupMember): void {
     if (this.closed || this.incoming.get(from.nodeId)?.connection !== connection) return;
     this.incoming.delete(from.nodeId);
-    this.parts.handler.onIncoming(from);
+    this.deps.handler.onIncoming(from);
   }
 
   /** At the other end: a frame that came on the newest connection of its sender. */
   onFrame(connection: DataConnection, from: GroupMember, frame: Uint8Array, sent: readonly DataMessage[]): void {
     if (this.closed || this.incoming.get(from.nodeId)?.connection !== connection) return;
     const reader = new ByteReader(frame);
-    const messages = readTurn(reader);
+    const messages = decodeMessageBatch(reader);
     reader.end();
-    if (this.parts.prng.chance(1, COMPARE_ONE_IN)) this.parts.net.expectUnchanged(framed(messages), framed(sent), from);
-    this.parts.onDelivery(from, messages);
-    this.parts.handler.onMessages(from, messages);
+    if (this.deps.prng.chance(1, COMPARE_ONE_IN)) this.deps.net.expectUnchanged(framed(messages), framed(sent), from);
+    this.deps.onDelivery(from, messages);
+    this.deps.handler.onMessages(from, messages);
     if (!messages.some(isKept)) frame.fill(POISON);
   }
 
@@ -197,12 +197,12 @@ export class SimDataLinks implements DataLinks {
   private connect(link: Link): void {
     link.stopWaiting = undefined;
     if (link.closed || !this.thread.alive) return;
-    const connection = this.parts.net.connect(this, link.peer, {
+    const connection = this.deps.net.connect(this, link.peer, {
       onEstablished: (remote) => {
         if (link.closed || link.connection !== connection) return;
         link.remote = remote;
         link.pauseMs = FIRST_PAUSE_MS;
-        this.parts.handler.onConnected(remote);
+        this.deps.handler.onConnected(remote);
       },
       onBroken: () => {
         if (link.connection !== connection) return;
@@ -211,8 +211,8 @@ export class SimDataLinks implements DataLinks {
         link.remote = undefined;
         link.waiting = [];
         if (link.closed) return;
-        if (remote !== undefined) this.parts.handler.onDisconnected(remote);
-        const pauseMs = (link.pauseMs * this.parts.prng.between(50, 150)) / 100;
+        if (remote !== undefined) this.deps.handler.onDisconnected(remote);
+        const pauseMs = (link.pauseMs * this.deps.prng.between(50, 150)) / 100;
         link.stopWaiting = this.thread.after(pauseMs, () => this.connect(link));
         link.pauseMs = Math.min(LONGEST_PAUSE_MS, link.pauseMs * 2);
       },
@@ -224,12 +224,15 @@ export class SimDataLinks implements DataLinks {
     const { waiting, connection } = link;
     link.waiting = [];
     if (waiting.length === 0 || connection === undefined || link.remote === undefined) return;
-    connection.send(framed(waiting, this.parts.clusterVersion() >= TURNS_CLUSTER_VERSION), waiting.map(withOwnEntries));
+    connection.send(
+      framed(waiting, this.deps.clusterVersion() >= BATCHED_APPENDS_CLUSTER_VERSION),
+      waiting.map(withOwnEntries),
+    );
   }
 }
 
 function framed(messages: readonly DataMessage[], joinsPartitions = false): Uint8Array {
   const writer = new ByteWriter();
-  writeTurn(writer, messages, joinsPartitions);
+  encodeMessageBatch(writer, messages, joinsPartitions);
   return writer.finish();
 }

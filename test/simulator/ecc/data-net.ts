@@ -12,7 +12,7 @@ import type { VirtualTime } from '../virtual-time.js';
 import { DataConnection, type ConnectionEvents } from './data-connection.js';
 import type { SimDataLinks } from './data-links.js';
 
-export interface DataNetParts {
+export interface DataNetDeps {
   readonly time: VirtualTime;
   readonly network: Network;
   readonly prng: Prng;
@@ -28,31 +28,31 @@ export class DataNet {
   readonly time: VirtualTime;
   readonly prng: Prng;
   readonly parameters: DataLinkParameters;
-  private readonly parts: DataNetParts;
+  private readonly deps: DataNetDeps;
   /** "from>to", and how many cuts lie on it. */
   private readonly cuts = new Map<string, number>();
 
-  constructor(parts: DataNetParts) {
-    this.parts = parts;
-    this.time = parts.time;
-    this.prng = parts.prng;
-    this.parameters = parts.parameters;
+  constructor(deps: DataNetDeps) {
+    this.deps = deps;
+    this.time = deps.time;
+    this.prng = deps.prng;
+    this.parameters = deps.parameters;
   }
 
   /** A process listens on its data port. */
   listen(links: SimDataLinks): void {
-    this.parts.listeners.set(links.address, links);
+    this.deps.listeners.set(links.address, links);
   }
 
   listener(address: string): SimDataLinks | undefined {
-    const links = this.parts.listeners.get(address);
+    const links = this.deps.listeners.get(address);
     return links?.thread.alive === true ? links : undefined;
   }
 
   connect(from: SimDataLinks, { nodeId, dataAddress }: DataPeer, events: ConnectionEvents): DataConnection {
     const { linkSelf } = from;
     const greeting = { ...linkSelf, clusterId: linkSelf.clusterId(), to: nodeId };
-    const to = { address: dataAddress, host: this.parts.hostAt(dataAddress) };
+    const to = { address: dataAddress, host: this.deps.hostAt(dataAddress) };
     return new DataConnection({ net: this, from, to, greeting, events });
   }
 
@@ -75,7 +75,7 @@ export class DataNet {
   }
 
   passes(from: string, to: string): boolean {
-    return this.parts.network.passes(from, to) && !this.cuts.has(`${from}>${to}`);
+    return this.deps.network.passes(from, to) && !this.cuts.has(`${from}>${to}`);
   }
 
   delayMs(): number {
@@ -85,22 +85,19 @@ export class DataNet {
 
   /** How long it takes one end to notice what has become of a connection. */
   noticeMs(): number {
-    return this.parts.network.noticeMs();
+    return this.deps.network.noticeMs();
   }
 
   /** The two ends of a connection have agreed to talk. */
   onAgreed(to: SimDataLinks, from: SimDataLinks): void {
     if (to.cluster === from.cluster) return;
-    this.parts.fail(KEEPS_TO_ITSELF, `data links of ${from.host} to ${to.host} of ${to.cluster}`);
+    this.deps.fail(KEEPS_TO_ITSELF, `data links of ${from.host} to ${to.host} of ${to.cluster}`);
   }
 
   /** A message that was handed over has to be the same when it arrives. */
   expectUnchanged(sent: Uint8Array, now: Uint8Array, from: GroupMember): void {
     const isSame = sent.length === now.length && sent.every((byte, i) => byte === now[i]);
     if (!isSame)
-      this.parts.fail(
-        'I33: what is read is what was handed over, which does not change',
-        `a message of ${from.nodeId}`,
-      );
+      this.deps.fail('I33: what is read is what was handed over, which does not change', `a message of ${from.nodeId}`);
   }
 }

@@ -1,28 +1,28 @@
 /** One life of a node of ecc mode as the checkers see it from outside: its replicas, its map, its right to answer. */
-import { LeaseReader, type LeaseReaderParts } from '../../../src/actors/control/lease-memory.js';
-import type { Inheritance } from '../../../src/actors/ecc/inheritance.js';
+import { LeaseReader, type LeaseReaderDeps } from '../../../src/actors/control/lease-memory.js';
+import type { RestoredImages } from '../../../src/actors/ecc/inheritance.js';
 import { EMPTY_MAP, type ClusterMap, type Group, type GroupMember } from '../../../src/cluster/cluster-map.js';
 import type { NodeMemory } from '../../../src/replication/node-memory.js';
 import type { GroupReplica } from '../../../src/replication/group-replica.js';
 import type { PartitionState } from '../../../src/replication/partition-state.js';
 import type { SimThread } from '../thread.js';
 
-export interface EccLifeParts {
+export interface EccLifeDeps {
   readonly host: string;
   readonly self: GroupMember;
   readonly thread: SimThread;
-  readonly inheritance: Inheritance;
+  readonly restoredImages: RestoredImages;
   /** Newest that is committed anywhere. */
   readonly newestMap: () => ClusterMap;
   /** The newest grant, as it is published. */
-  readonly readGrant: LeaseReaderParts['readGrant'];
+  readonly readGrant: LeaseReaderDeps['readGrant'];
 }
 
 export class EccLife {
   readonly host: string;
   readonly self: GroupMember;
   readonly thread: SimThread;
-  readonly inheritance: Inheritance;
+  readonly restoredImages: RestoredImages;
   /** By group. */
   readonly replicas = new Map<number, GroupReplica>();
   /** Of the node; undefined until it has a part in a group. */
@@ -36,9 +36,9 @@ export class EccLife {
   /** By group and position: what `states` gave last, since checkers ask after every turn. */
   private readonly seen: (PartitionSeen | undefined)[] = [];
 
-  constructor({ host, self, thread, inheritance, newestMap, readGrant }: EccLifeParts) {
+  constructor({ host, self, thread, restoredImages, newestMap, readGrant }: EccLifeDeps) {
     this.newestMap = newestMap;
-    this.inheritance = inheritance;
+    this.restoredImages = restoredImages;
     this.host = host;
     this.self = self;
     this.thread = thread;

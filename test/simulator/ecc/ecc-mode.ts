@@ -12,7 +12,7 @@ import { ECC_FAULTS } from '../fault-counts.js';
 import type { Mishap } from '../mishap-kinds.js';
 import { followingProblem } from '../raft-mode.js';
 import type { EccParameters } from '../scenario/ecc-parameters.js';
-import type { PlaneParts, PlaneSetup, SimMode } from '../sim-mode.js';
+import type { PlaneDeps, PlaneSetup, SimMode } from '../sim-mode.js';
 import type { World } from '../world.js';
 import { DataNet } from './data-net.js';
 import { DeclaredLosses } from './declared-losses.js';
@@ -236,12 +236,12 @@ export class EccMode implements SimMode, EccCluster {
     return this.planes.get(host);
   }
 
-  newPlane(parts: PlaneParts): PlaneSetup {
+  newPlane(deps: PlaneDeps): PlaneSetup {
     const { world, ecc, net, codec, logs, shards, folders } = this;
     const onRebuild = (): void => void this.rebuilds++;
     const known = { newestMap: () => this.map, persistAt: this.powerCuts.persistAt.bind(this.powerCuts) };
-    const plane = new EccSimPlane({ world, ecc, net, codec, logs, shards, folders, onRebuild, ...known }, parts);
-    this.planes.set(parts.host, plane);
+    const plane = new EccSimPlane({ world, ecc, net, codec, logs, shards, folders, onRebuild, ...known }, deps);
+    this.planes.set(deps.host, plane);
     this.onLives();
     return plane.setup;
   }

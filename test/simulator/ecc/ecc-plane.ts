@@ -20,7 +20,7 @@ import { GroupReplica } from '../../../src/replication/group-replica.js';
 import { seedOfCluster, SipKeyHash } from '../../../src/store/key-hash.js';
 import type { Caller, GetReply, GetRequest, KvRequest } from '../../../src/store/requests.js';
 import { RequestSender } from '../requests.js';
-import type { PlaneParts, PlaneSetup, SimPlane } from '../sim-mode.js';
+import type { PlaneDeps, PlaneSetup, SimPlane } from '../sim-mode.js';
 import { SimSnapshotFiles } from '../snapshot-files.js';
 import type { EccParameters } from '../scenario/ecc-parameters.js';
 import type { SimThread } from '../thread.js';
@@ -77,7 +77,7 @@ class SimRebuildPool implements RebuildPool {
   }
 }
 
-export interface EccPlaneParts {
+export interface EccPlaneDeps {
   readonly world: World;
   readonly ecc: EccParameters;
   readonly net: DataNet;
@@ -106,41 +106,41 @@ export class EccSimPlane implements SimPlane {
   private readonly side: ShardStore;
   private isStopped = false;
 
-  constructor(shared: EccPlaneParts, parts: PlaneParts) {
+  constructor(shared: EccPlaneDeps, deps: PlaneDeps) {
     const { world, ecc, net, codec, logs, shards, folders, newestMap, onRebuild } = shared;
-    const { host, speaker, thread, prng, clock, disk } = parts;
-    const memoryRules = folders.memoryRulesFor(disk, parts.memoryRules);
+    const { host, speaker, thread, prng, clock, disk } = deps;
+    const memoryRules = folders.memoryRulesFor(disk, deps.memoryRules);
     const { nodeId, incarnation } = speaker;
     assert(isIncarnation(incarnation), 'an incarnation is drawn from its range');
     const self = { nodeId, incarnation };
     const memory = newLeaseMemory();
-    const { inheritance, journal, disk: values } = folders.open(disk, self, thread);
+    const { restoredImages, journal, disk: values } = folders.open(disk, self, thread);
     const lateMs = ecc.journals === undefined ? 0 : prng.between(0, 100);
     this.disk = values;
     const startedAtMs = world.time.nowMs;
     this.persistNow = () => shared.persistAt(lateMs, startedAtMs);
-    this.shutdownImages = inheritance.lives.filter(({ isJournaled }) => !isJournaled).map(({ group }) => group);
-    this.life = new EccLife({ host, self, thread, inheritance, newestMap, readGrant: leaseReader(memory) });
+    this.shutdownImages = restoredImages.lives.filter(({ isJournaled }) => !isJournaled).map(({ group }) => group);
+    this.life = new EccLife({ host, self, thread, restoredImages, newestMap, readGrant: leaseReader(memory) });
     this.save = (isNeeded) => {
-      if (this.isStopped) return folders.write(disk, values, this.checkpoints, this.side.bequeath(), isNeeded);
+      if (this.isStopped) return folders.write(disk, values, this.checkpoints, this.side.exportImages(), isNeeded);
       // Nothing goes on of a process that is dead.
       this.checkpoints.stop();
       folders.cutPower(disk, values);
     };
     const buffers = new PoisoningBufferPool();
     this.side = new ShardStore({
-      inheritance,
+      restoredImages,
       buffers,
       disk: { disk: values, rules: diskRulesOf(ecc), persist: this.persistNow },
       self,
       scheduler: thread,
       wallMs: () => clock.nowMs(),
-      forwarder: new RequestSender(world, { host, thread }, prng.fork(), bondTo(parts.clusterId)),
+      forwarder: new RequestSender(world, { host, thread }, prng.fork(), bondTo(deps.clusterId)),
       readGrant: leaseReader(memory),
       processorMs: () => thread.nowMs() * ecc.placeLoads.processors,
       compression: world.parameters.compresses ? simCompression(thread, prng.fork()) : undefined,
-      scripts: scriptsOf(parts.watch),
-      watch: parts.watch,
+      scripts: scriptsOf(deps.watch),
+      watch: deps.watch,
       files: new SimSnapshotFiles(disk.folder, thread, world.parameters.disk.maxFileStepMs, prng.fork()),
       recoveryRate: ecc.recoveryRate,
       memoryRules,
@@ -170,13 +170,13 @@ export class EccSimPlane implements SimPlane {
         this.life.memory = spec.memory;
         return replica;
       },
-      submit: (requests, onTaken) => parts.submit(requests, onTaken),
+      submit: (requests, onTaken) => deps.submit(requests, onTaken),
       report: ({ loads, ...report }) => {
         const heavy = loads.map((load) => ({ ...load, bytes: load.bytes * ecc.placeLoads.times }));
-        parts.tellControl((control) => control.report({ ...report, loads: heavy }));
+        deps.tellControl((control) => control.report({ ...report, loads: heavy }));
       },
-      onSnapshotWritten: (written) => parts.tellControl((control) => control.snapshotWritten(written)),
-      onFailure: (error) => parts.onDefect(error),
+      onSnapshotWritten: (written) => deps.tellControl((control) => control.snapshotWritten(written)),
+      onFailure: (error) => deps.onDefect(error),
     });
     this.links = new SimDataLinks({
       net,
@@ -184,7 +184,7 @@ export class EccSimPlane implements SimPlane {
       thread,
       cluster: world.name,
       address: speaker.dataAddress,
-      self: { ...self, ...ecc.code, clusterId: parts.clusterId },
+      self: { ...self, ...ecc.code, clusterId: deps.clusterId },
       clusterVersion: () => this.side.currentView?.clusterVersion ?? 0,
       handler: this.side,
       buffers,
@@ -210,7 +210,7 @@ export class EccSimPlane implements SimPlane {
           groupsPerNode: ecc.groupsPerNode,
           replaceAfterMs: ecc.replaceAfterMs,
           zone: zoneOfHost(host, ecc.zones),
-          resumes: inheritance.lives,
+          resumes: restoredImages.lives,
         },
       },
       controlParts: { publishLease: leasePublisher(memory) },
@@ -221,8 +221,8 @@ export class EccSimPlane implements SimPlane {
     this.side.ask(request, timeoutMs, forwarded, caller);
   }
 
-  readAtOnce(request: GetRequest): GetReply | undefined {
-    return this.side.readAtOnce(request);
+  tryFastGet(request: GetRequest): GetReply | undefined {
+    return this.side.tryFastGet(request);
   }
 
   whenSettled(key: Uint8Array, then: () => void): boolean {

@@ -11,7 +11,7 @@ import { visitEntry } from '../../../src/replication/entry-codec.js';
 import { PROMISE_MS } from '../../../src/service/near/messages.js';
 import { decodeHeadValue } from '../../../src/store/fragments.js';
 import type { Location } from '../../../src/store/layout.js';
-import { isNumbered, RECORD_HEAD, RECORD_REMAINS, type RecordRefs, RecordView } from '../../../src/store/record.js';
+import { isNumbered, RECORD_HEAD, RECORD_LAZY_FREE, type RecordRefs, RecordView } from '../../../src/store/record.js';
 import { HASH_KEYS, historyKeysOf } from '../hashes.js';
 import { LARGE_KEYS } from '../large-collections.js';
 import type { World } from '../world.js';
@@ -69,7 +69,7 @@ export class Evictions {
     const { view } = this;
     view.read(record, 0);
     const key = Buffer.from(view.key()).toString('latin1');
-    if (isNumbered(view.kind) || view.kind === RECORD_REMAINS) return { key, records: 0 };
+    if (isNumbered(view.kind) || view.kind === RECORD_LAZY_FREE) return { key, records: 0 };
     return { key, records: view.kind === RECORD_HEAD ? 1 + decodeHeadValue(view).count : 1 };
   }
 

@@ -86,7 +86,7 @@ export class NearReader {
   private holdAgainstNodes({ name, version, lease }: Copy): void {
     for (const { life } of this.world.nodes) {
       if (life?.alive !== true || life.dataThread.paused) continue;
-      const found = life.plane.readAtOnce?.({ type: 'get', key: fromLatin1(name) });
+      const found = life.plane.tryFastGet?.({ type: 'get', key: fromLatin1(name) });
       if (found === undefined || (found.version === version && life === this.promisedBy.get(lease))) continue;
       const details = `${this.host} holds ${name} at version ${version}, ${life.host} answers ${found.version}`;
       this.world.invariants.fail('I30: only who has promised a copy answers for its key, and the same', details);
@@ -130,7 +130,7 @@ export class NearReader {
       this.nowMs,
     );
     const session: NearSession = new NearSession({
-      read: (key) => plane.readAtOnce?.({ type: 'get', key }),
+      read: (key) => plane.tryFastGet?.({ type: 'get', key }),
       holdable: (key) => plane.holdable?.(key),
       whenSettled: (key, then) => plane.whenSettled?.(key, then) === true,
       send: (message) => {

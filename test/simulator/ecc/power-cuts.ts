@@ -52,7 +52,7 @@ export function diskRulesOf({ journals, timings }: EccParameters): DiskRules {
   };
 }
 
-export interface PowerCutsParts {
+export interface PowerCutsDeps {
   readonly world: World;
   readonly cluster: EccCluster;
   readonly folders: ValueFolders;
@@ -64,7 +64,7 @@ export interface PowerCutsParts {
 }
 
 export class PowerCuts {
-  private readonly parts: PowerCutsParts;
+  private readonly deps: PowerCutsDeps;
   /** Lives whose journals count though they are not whole. */
   private readonly cutOff: GroupMember[] = [];
   /** By partition: the largest version that a primary could have given, and how often it was undone by then. */
@@ -73,13 +73,13 @@ export class PowerCuts {
   /** From when nodes are started with journals, in runs in which those begin after a stop. */
   private switchedOnAtMs = Infinity;
 
-  constructor(parts: PowerCutsParts) {
-    this.parts = parts;
+  constructor(deps: PowerCutsDeps) {
+    this.deps = deps;
   }
 
   /** As a node knows it, who hears of a change so much later. */
   persistAt(lateMs: number, startedAtMs: number): Persist {
-    const { parameters, time } = this.parts.world;
+    const { parameters, time } = this.deps.world;
     if (parameters.ecc?.journals?.beginAfterStop === true && startedAtMs < this.switchedOnAtMs) return 'stop';
     return (
       parameters.ecc?.journals?.settings.findLast(({ atMs }) => atMs <= Math.max(0, time.nowMs - lateMs))?.persist ??
@@ -109,7 +109,7 @@ export class PowerCuts {
     if (world.parameters.ecc?.journals?.beginAfterStop !== true) return;
     this.switchedOnAtMs = world.time.nowMs;
     world.time.after(startWithinMs + prng.between(1, CUT_AGAIN_WITHIN_MS), () => {
-      const isSwitched = world.nodes.every(({ host }) => this.parts.plane(host)?.persist !== 'stop');
+      const isSwitched = world.nodes.every(({ host }) => this.deps.plane(host)?.persist !== 'stop');
       if (isSwitched && world.time.nowMs < world.parameters.safetyMs && !this.hasDiskFaults) this.cut(context);
     });
   }
@@ -117,7 +117,7 @@ export class PowerCuts {
   /** Whether the group can go back to the member's journal. */
   counts(group: Group, member: GroupMember): boolean {
     const isCutOff = this.cutOff.some((other) => sameMember(other, member));
-    return isCutOff && this.parts.folders.imageOf(group, member) !== undefined;
+    return isCutOff && this.deps.folders.imageOf(group, member) !== undefined;
   }
 
   get entriesUndone(): number {
@@ -126,7 +126,7 @@ export class PowerCuts {
 
   /** After a turn of the node. */
   check(life: EccLife): void {
-    if (this.parts.world.parameters.ecc?.journals === undefined) return;
+    if (this.deps.world.parameters.ecc?.journals === undefined) return;
     for (const { name, group, position, replica, state } of life.states()) {
       const primary = replica.primary(position);
       if (primary?.serving !== true) continue;
@@ -134,7 +134,7 @@ export class PowerCuts {
       const version = primary.versionAt(state.log.lastIndex + 1);
       const before = this.versions.get(name);
       if (before !== undefined && before.undone < undone && version <= before.version) {
-        this.parts.cluster.fail('I32: no version is given twice', `${name}: ${version} after ${before.version}`);
+        this.deps.cluster.fail('I32: no version is given twice', `${name}: ${version} after ${before.version}`);
       }
       this.versions.set(name, { version, undone });
     }
@@ -142,7 +142,7 @@ export class PowerCuts {
 
   /** When what it has left has been looked at. */
   onEnded(plane: EccSimPlane): void {
-    const { cluster, folders, logs } = this.parts;
+    const { cluster, folders, logs } = this.deps;
     const { life } = plane;
     this.checkAdoption(plane);
     for (const group of cluster.map.groups) {
@@ -158,21 +158,21 @@ export class PowerCuts {
   }
 
   onMapChange({ command, before, after }: MapChange): void {
-    const { cluster, world } = this.parts;
+    const { cluster, world } = this.deps;
     const group = 'group' in command ? after.groups[command.group] : undefined;
     const earlier = before.groups[group?.id ?? -1];
     if (group === undefined || earlier === undefined) return;
     if (command.type === 'undo') this.onUndo(earlier, group, after.k);
     const { settings = [] } = world.parameters.ecc?.journals ?? {};
     if (command.type !== 'promote' || settings.length !== 1 || settings[0]?.persist !== 'always') return;
-    const plane = lifeOf(cluster, command.member) && this.parts.plane(command.member.nodeId);
+    const plane = lifeOf(cluster, command.member) && this.deps.plane(command.member.nodeId);
     if (plane?.persist !== 'always' || plane.checkpoints.of(group.id).firstFile !== undefined) return;
     cluster.fail('I31: a learner is on its disk before it is in sync', `${command.member.nodeId} in group ${group.id}`);
   }
 
   /** The history, with what may be undone left open. */
   judged(events: readonly HistoryEvent<KvInput, KvResult>[]): readonly HistoryEvent<KvInput, KvResult>[] {
-    const { groups, k } = this.parts.cluster.map;
+    const { groups, k } = this.deps.cluster.map;
     const openFromMs = new Map<number, number>();
     return events.map((event) => {
       if (event.type === 'invoke' && this.undone.length > 0) {
@@ -188,7 +188,7 @@ export class PowerCuts {
   }
 
   private checkAdoption({ life, persist, shutdownImages }: EccSimPlane): void {
-    const { cluster, folders, world } = this.parts;
+    const { cluster, folders, world } = this.deps;
     const isJournaled = world.parameters.ecc?.journals?.beginAfterStop === true && persist !== 'stop';
     if (!isJournaled || this.hasDiskFaults) return;
     for (const group of cluster.map.groups) {
@@ -200,12 +200,12 @@ export class PowerCuts {
   }
 
   private get hasDiskFaults(): boolean {
-    const { faults } = this.parts.world;
+    const { faults } = this.deps.world;
     return faults.of(DISK_FULL) + faults.of(DISK_HUNG) > 0;
   }
 
   private onUndo(before: Group, after: Group, k: number): void {
-    const { cluster, folders, logs } = this.parts;
+    const { cluster, folders, logs } = this.deps;
     const left = before.inSync.filter((member) => lifeOf(cluster, member) !== undefined || folders.has(before, member));
     if (left.length >= neededMembers(before, k) || after.lossGeneration !== before.lossGeneration + 1) {
       cluster.fail(
@@ -222,7 +222,7 @@ export class PowerCuts {
       });
       const index = Math.min(...kept);
       const fromMs = logs.undoBehind(name, index);
-      this.parts.onUndone(name, index);
+      this.deps.onUndone(name, index);
       if (fromMs !== undefined) this.undone.push({ name, fromMs, untilMs: cluster.nowMs });
     }
   }
@@ -239,10 +239,10 @@ export class PowerCuts {
   }
 
   private get mayCut(): boolean {
-    const { cluster, folders, oracle, world } = this.parts;
+    const { cluster, folders, oracle, world } = this.deps;
     const persist = world.parameters.ecc?.journals?.settings.at(-1)?.persist;
     const isSaved = (group: Group, member: GroupMember): boolean => {
-      const plane = lifeOf(cluster, member) && this.parts.plane(member.nodeId);
+      const plane = lifeOf(cluster, member) && this.deps.plane(member.nodeId);
       if (plane === undefined)
         return this.counts(group, member) || folders.imageOf(group, member)?.journal?.partial.length === 0;
       const { checkpoints } = plane;
@@ -258,7 +258,7 @@ export class PowerCuts {
   }
 
   private cut({ world, prng }: MishapContext): void {
-    const { cluster, folders, oracle } = this.parts;
+    const { cluster, folders, oracle } = this.deps;
     const { groups, k } = cluster.map;
     const living = world.nodes.filter(({ life }) => life !== undefined);
     const isWhole = oracle.lacksNobody && groups.every(({ inSync, holders }) => inSync.length === holders.length);
@@ -269,7 +269,7 @@ export class PowerCuts {
     if (victims.length === 0) return;
     world.faults.add(POWER_CUT);
     for (const { host } of victims) {
-      const self = this.parts.plane(host)?.life.self;
+      const self = this.deps.plane(host)?.life.self;
       if (self !== undefined) this.cutOff.push(self);
     }
     for (const node of victims) node.crash();
@@ -280,9 +280,9 @@ export class PowerCuts {
 
   /** As soon as its groups can do without it: under `always` it leaves them meanwhile. */
   private failDiskSoon(context: MishapContext, victim: SimNode, fault: typeof DISK_FULL | typeof DISK_HUNG): void {
-    const { oracle, world } = this.parts;
+    const { oracle, world } = this.deps;
     if (world.time.nowMs >= world.parameters.safetyMs) return;
-    const plane = victim.life && this.parts.plane(victim.host);
+    const plane = victim.life && this.deps.plane(victim.host);
     if (plane === undefined || !oracle.lacksNobody || !oracle.mayDisturb([victim])) {
       world.time.after(TRY_AGAIN_MS, () => this.failDiskSoon(context, victim, fault));
       return;
@@ -302,7 +302,7 @@ export class PowerCuts {
 
   /** Runs in the node's own thread, so that the time of a pause does not count. @param waitedMs by acknowledgements for a flush */
   private expectToLeave(plane: EccSimPlane, waitedMs: number): void {
-    const { cluster, world } = this.parts;
+    const { cluster, world } = this.deps;
     const { life, disk, checkpoints } = plane;
     const { ecc } = world.parameters;
     if (ecc === undefined || !disk.isHung || checkpoints.mustLeave || checkpoints['state'] === 'stopped') return;

@@ -3,13 +3,13 @@
  * folder back, a file that is spent is still there, a write is torn. None of that takes from a group what it cannot do without.
  */
 import type { Checkpoints } from '../../../src/actors/ecc/disk/checkpoints.js';
-import { Inheritance } from '../../../src/actors/ecc/inheritance.js';
+import { RestoredImages } from '../../../src/actors/ecc/inheritance.js';
 import type { Prng } from '../../../src/base/prng.js';
 import { formerMember, type Group, type GroupMember } from '../../../src/cluster/cluster-map.js';
 import type { ErasureCodec } from '../../../src/erasure/erasure-codec.js';
 import type { GroupImage } from '../../../src/replication/group-image.js';
 import type { ReadImage } from '../../../src/replication/image-codec.js';
-import type { ReadJournal, ReplayParts } from '../../../src/replication/journal-replay.js';
+import type { ReadJournal, ReplayDeps } from '../../../src/replication/journal-replay.js';
 import type { MemoryRules } from '../../../src/store/reclaim/memory-cap.js';
 import { SlabPool } from '../../../src/store/slab-pool.js';
 import { fileOf } from '../../support/images.js';
@@ -29,7 +29,7 @@ interface Folder {
 }
 
 export interface OpenFolder {
-  readonly inheritance: Inheritance;
+  readonly restoredImages: RestoredImages;
   readonly journal: ReadJournal | undefined;
   readonly disk: MemoryDisk;
 }
@@ -77,15 +77,15 @@ export class ValueFolders {
     const prng = this.prng.fork();
     const maxMs = this.ecc.journals?.maxFlushMs ?? 0;
     const disk = new MemoryDisk(files, (task) => thread.after((maxMs * prng.between(1, 100)) / 100, task));
-    const inheritance = new Inheritance(self, {
+    const restoredImages = new RestoredImages(self, {
       onSpent: (group) => {
         if (this.prng.chance(1, 2)) files.images.delete(group);
       },
       onIrreplaceable: () => undefined,
     });
-    const { images, journal } = files.read(this.partsWith(inheritance.pool));
-    for (const image of images) inheritance.add(image);
-    return { inheritance, journal, disk };
+    const { images, journal } = files.read(this.partsWith(restoredImages.pool));
+    for (const image of images) restoredImages.add(image);
+    return { restoredImages, journal, disk };
   }
 
   /** Of a process that was stopped. @param isNeeded some group could not do without it */
@@ -127,7 +127,7 @@ export class ValueFolders {
     folder.left = new Map(images.map((image) => [image.group, image]));
   }
 
-  private partsWith(pool: SlabPool): ReplayParts {
+  private partsWith(pool: SlabPool): ReplayDeps {
     return { pool, layout: this.ecc.layout, codecOf: () => this.codec };
   }
 

@@ -10,7 +10,7 @@ import { cutDown, NOTHING, type Cut } from './cut.js';
 
 const SALTS = 3;
 
-export interface MinimizeParts {
+export interface MinimizeDeps {
   readonly parameters: Parameters;
   /** The run with other parameters. */
   run(parameters: Parameters): Promise<RunReport>;
@@ -40,21 +40,21 @@ function nameOf(verdict: Verdict): string {
 }
 
 /** @param failed the report of the run with nothing left out */
-export async function minimize(failed: RunReport, parts: MinimizeParts): Promise<Minimized> {
-  const search = new Search(failed, parts);
+export async function minimize(failed: RunReport, deps: MinimizeDeps): Promise<Minimized> {
+  const search = new Search(failed, deps);
   await search.shorten();
   return search.found;
 }
 
 class Search {
-  private readonly parts: MinimizeParts;
+  private readonly deps: MinimizeDeps;
   private readonly wanted: string;
   private cut = NOTHING;
   private report: RunReport;
   private runs = 0;
 
-  constructor(failed: RunReport, parts: MinimizeParts) {
-    this.parts = parts;
+  constructor(failed: RunReport, deps: MinimizeDeps) {
+    this.deps = deps;
     this.report = failed;
     this.wanted = nameOf(failed.verdict);
   }
@@ -78,22 +78,22 @@ class Search {
   }
 
   private get present(): Parameters {
-    return cutDown(this.parts.parameters, this.cut);
+    return cutDown(this.deps.parameters, this.cut);
   }
 
   private get isOver(): boolean {
-    return this.runs >= this.parts.maxRuns;
+    return this.runs >= this.deps.maxRuns;
   }
 
   private async attempt(change: Partial<Cut>): Promise<boolean> {
     for (let salt = 0; salt < SALTS && !this.isOver; salt++) {
       const cut = { ...this.cut, ...change, salt };
       this.runs++;
-      const report = await this.parts.run(cutDown(this.parts.parameters, cut));
+      const report = await this.deps.run(cutDown(this.deps.parameters, cut));
       if (nameOf(report.verdict) !== this.wanted) continue;
       this.cut = cut;
       this.report = report;
-      this.parts.onProgress(this.present, this.runs);
+      this.deps.onProgress(this.present, this.runs);
       return true;
     }
     return false;
@@ -111,9 +111,9 @@ class Search {
 
   /** Leaves out ever smaller parts of the schedule. */
   private async dropStrikes(): Promise<void> {
-    let kept = this.cut.strikes ?? this.parts.parameters.strikes.map((_, place) => place);
+    let kept = this.cut.strikes ?? this.deps.parameters.strikes.map((_, place) => place);
     const { safetyMs } = this.present;
-    const due = kept.filter((place) => (this.parts.parameters.strikes[place]?.atMs ?? Infinity) <= safetyMs);
+    const due = kept.filter((place) => (this.deps.parameters.strikes[place]?.atMs ?? Infinity) <= safetyMs);
     if (due.length < kept.length && (await this.attempt({ strikes: due }))) kept = due;
     for (let parts = 1; kept.length > 0 && !this.isOver;) {
       const size = Math.ceil(kept.length / parts);

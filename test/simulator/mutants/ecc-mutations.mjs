@@ -83,18 +83,18 @@ export const ECC_MUTATIONS = [
     name: 'script-on-an-old-copy',
     breaks: 'what a script has done is carried out in the turn in which it has read its keys',
     file: 'src/actors/ecc/partition/partition-scripts.ts',
-    find: 'this.carryOutScript(pending, write, done, nowMs);',
-    put: `this.parts.scheduler.after(5, () => {
-      if (this.service.hasEnded || !this.parts.primary.serving) this.parts.giveBack(pending);
-      else this.carryOutScript(pending, { ...write, unchanged: [] }, done, nowMs);
+    find: 'this.executeScript(pending, write, done, nowMs);',
+    put: `this.deps.scheduler.after(5, () => {
+      if (this.service.hasEnded || !this.deps.primary.serving) this.deps.giveBack(pending);
+      else this.executeScript(pending, { ...write, unchanged: [] }, done, nowMs);
     });`,
   },
   {
     name: 'transaction-half-done',
     breaks: 'a transaction happens as a whole',
     file: 'src/store/commands/transaction.ts',
-    find: '() => carryOutAll(keys, all)',
-    put: "() => carryOutAll(keys, all.map((request, i) => (i > 0 && request.type === 'set' ? { type: 'inspect', key: request.key } : request)))",
+    find: '() => executeAll(keys, all)',
+    put: "() => executeAll(keys, all.map((request, i) => (i > 0 && request.type === 'set' ? { type: 'inspect', key: request.key } : request)))",
   },
   {
     name: 'hash-half-changed',
@@ -149,8 +149,8 @@ export const ECC_MUTATIONS = [
     name: 'read-without-confirmation',
     breaks: 'I13: a read is answered when every other member knows no later epoch, where clocks may stand still',
     file: 'src/actors/ecc/partition/partition-service.ts',
-    find: '} else if (needsLease && !isConfirmed && this.parts.confirmation !== undefined) {',
-    put: '} else if (isConfirmed && pending.restsOn < 0 && this.parts.confirmation !== undefined) {',
+    find: '} else if (needsLease && !isConfirmed && this.deps.confirmation !== undefined) {',
+    put: '} else if (isConfirmed && pending.restsOn < 0 && this.deps.confirmation !== undefined) {',
   },
   {
     name: 'grant-without-map-index',
@@ -220,8 +220,8 @@ export const ECC_MUTATIONS = [
     world: 'group',
     breaks: 'I12: a learner applies its log exactly to the cut of a segment before it takes it in',
     file: 'src/replication/receiver.ts',
-    find: '    this.applyThrough(current, index);\n    const { memory, kept } = this.parts;',
-    put: '    const { memory, kept } = this.parts;',
+    find: '    this.applyThrough(current, index);\n    const { memory, kept } = this.deps;',
+    put: '    const { memory, kept } = this.deps;',
   },
   {
     name: 'answer-from-uncommitted-state',
@@ -383,7 +383,7 @@ export const ECC_MUTATIONS = [
     name: 'groups-over-the-first-nodes-only',
     breaks: 'every founder has its share of a new cluster',
     file: 'src/cluster/move-plan.ts',
-    find: 'if (observed.clusterVersion < PLACES_CLUSTER_VERSION) return groups;',
+    find: 'if (observed.clusterVersion < PLACEMENT_CLUSTER_VERSION) return groups;',
     put: 'if (groups.length > 0) return groups.map(() => groups[0] ?? []);',
   },
   {
@@ -475,7 +475,7 @@ export const ECC_MUTATIONS = [
     rare: true,
     breaks: 'I21: a primary is through when what has replaced the old values is committed',
     file: 'src/actors/ecc/partition/partition-upkeep.ts',
-    find: 'this.parts.primary.durableIndex >= this.lookedThroughIndex ?',
+    find: 'this.deps.primary.durableIndex >= this.lookedThroughIndex ?',
     put: 'this.lookedThroughIndex >= 0 ?',
   },
   {
@@ -503,8 +503,8 @@ export const ECC_MUTATIONS = [
     name: 'memory-sums-kept-through-a-change',
     breaks: 'memory is accounted for exactly: a sum is kept only while nobody is at work in the group',
     file: 'src/replication/kept-sums.ts',
-    find: 'this.underWay++;',
-    put: 'if (++this.underWay > 0) return;',
+    find: 'this.inProgress++;',
+    put: 'if (++this.inProgress > 0) return;',
   },
   {
     name: 'wait-forgotten-at-the-old-primary',

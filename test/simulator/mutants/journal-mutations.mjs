@@ -20,7 +20,7 @@ export const JOURNAL_MUTATIONS = [
     name: 'learner-complete-before-its-image',
     breaks: 'I31: a learner is on its disk before it is in sync',
     file: 'src/replication/receiver.ts',
-    find: 'this.isComplete && this.parts.journal?.mayComplete === false ?',
+    find: 'this.isComplete && this.deps.journal?.mayComplete === false ?',
     put: 'this.isComplete && index < 0 ?',
   },
   {

@@ -258,8 +258,8 @@ export const MUTATIONS = [
     name: 'moved-node-taken-for-a-copy',
     breaks: 'a node that has moved is listened to by those who have found it there',
     file: 'src/actors/control/membership.ts',
-    find: 'this.parts.connected().get(speaker.raftId) === before?.controlAddress',
-    put: 'this.parts.connected().has(speaker.raftId)',
+    find: 'this.deps.connected().get(speaker.raftId) === before?.controlAddress',
+    put: 'this.deps.connected().has(speaker.raftId)',
   },
   {
     name: 'no-vote-for-the-eighth',
@@ -328,8 +328,8 @@ export const MUTATIONS = [
     name: 'long-script-deaf-to-changes',
     breaks: 'I27: a script that runs in turns begins anew when a key that it has seen changes',
     file: 'src/actors/data/long-scripts.ts',
-    find: 'if (this.underWay?.script.isOvertaken === true) this.drop();',
-    put: 'if (this.underWay?.script.isOvertaken === true && !this.isReady) this.drop();',
+    find: 'if (this.inProgress?.script.isOvertaken === true) this.drop();',
+    put: 'if (this.inProgress?.script.isOvertaken === true && !this.isReady) this.drop();',
   },
   {
     name: 'overtaken-directory-adopted',

@@ -47,7 +47,7 @@ export const NEAR_MUTATIONS = [
     world: 'near',
     breaks: 'I30 c: no read shows a change before its recall is over',
     file: 'src/actors/ecc/partition/partition-service.ts',
-    find: 'if (this.parts.holds?.recalls.concern(tag) === true) return undefined;',
+    find: 'if (this.deps.holds?.recalls.concern(tag) === true) return undefined;',
     put: '',
   },
   {

@@ -1,6 +1,6 @@
 /** The link over which a node reaches the lines of another one: in order, until a process ends or something is sent into a cut. */
 import type { Prng } from '../../../src/base/prng.js';
-import type { LineKeeper, Lines, Ticket } from '../../../src/service/waiting/lines.js';
+import type { WaitQueueOwner, WaitQueues, Ticket } from '../../../src/service/waiting/lines.js';
 import type { Party } from '../call.js';
 import { Hop } from '../hop.js';
 import type { Network } from '../network.js';
@@ -9,27 +9,27 @@ import type { VirtualTime } from '../virtual-time.js';
 export const MAX_DELAY_MS = 10;
 const MAX_NOTICE_MS = 500;
 
-export interface LineLinkParts {
+export interface LineLinkDeps {
   readonly time: VirtualTime;
   readonly network: Network;
   readonly from: Party;
-  readonly to: Party & { readonly lines: Lines };
+  readonly to: Party & { readonly lines: WaitQueues };
   readonly prng: Prng;
 }
 
-export class LineLink implements LineKeeper {
+export class LineLink implements WaitQueueOwner {
   /** The asking end has noticed that it is broken. */
   isOver = false;
   private isBroken = false;
-  private readonly parts: LineLinkParts;
-  private readonly keeper: ReturnType<Lines['open']>;
+  private readonly deps: LineLinkDeps;
+  private readonly keeper: ReturnType<WaitQueues['open']>;
   private readonly there: Hop;
   private readonly back: Hop;
   private readonly asked = new Set<(isTurn: boolean) => void>();
 
-  constructor(parts: LineLinkParts) {
-    const { time, from, to, prng } = parts;
-    this.parts = parts;
+  constructor(deps: LineLinkDeps) {
+    const { time, from, to, prng } = deps;
+    this.deps = deps;
     this.keeper = to.lines.open();
     this.there = new Hop({ time, prng, maxDelayMs: MAX_DELAY_MS, from: from.thread, to: to.thread });
     this.back = new Hop({ time, prng, maxDelayMs: MAX_DELAY_MS, from: to.thread, to: from.thread });
@@ -53,7 +53,7 @@ export class LineLink implements LineKeeper {
   }
 
   private send(hop: Hop, task: () => void): void {
-    const { network, from, to } = this.parts;
+    const { network, from, to } = this.deps;
     if (!network.connects(from.host, to.host)) this.break();
     hop.send(() => {
       if (!this.isBroken) task();
@@ -64,7 +64,7 @@ export class LineLink implements LineKeeper {
   private break(): void {
     if (this.isBroken) return;
     this.isBroken = true;
-    const { from, to, prng } = this.parts;
+    const { from, to, prng } = this.deps;
     to.thread.after(prng.between(1, MAX_NOTICE_MS), () => this.keeper.close());
     from.thread.after(prng.between(1, MAX_NOTICE_MS), () => {
       this.isOver = true;

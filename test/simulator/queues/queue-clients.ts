@@ -173,7 +173,7 @@ export class QueueClients {
       return popped === null ? 'nothing' : { result: true };
     };
     const waiting = { client, node, sinceMs: 0, turnOverMs: 0 };
-    const takeTurn = async (): Promise<Finding<boolean>> => {
+    const tryAfterWake = async (): Promise<Finding<boolean>> => {
       waiting.turnOverMs = Infinity;
       const found = await take();
       if (found !== 'unsure') waiting.turnOverMs = this.world.time.nowMs;
@@ -183,7 +183,7 @@ export class QueueClients {
     const before = leader();
     const isServed = await node.run(() => {
       waiting.sinceMs = this.world.time.nowMs;
-      const wait = node.waits.begin({ keys: [QUEUE], kind: 'list', sinceMs: waiting.sinceMs, take: takeTurn });
+      const wait = node.waits.begin({ keys: [QUEUE], kind: 'list', sinceMs: waiting.sinceMs, take: tryAfterWake });
       this.waiting.add(waiting);
       if (this.prng.chance(1, 4)) {
         node.thread.after(this.prng.between(1, MAX_THINK_MS), () => {

@@ -3,7 +3,7 @@ import { decodeReplies, encodeCommands } from '../../../src/redis/scripts/progra
 import { assert } from '../../../src/base/assert.js';
 import { fromLatin1, toLatin1 } from '../../../src/base/bytes.js';
 import { DcacheError } from '../../../src/base/errors.js';
-import { type LineKeeper, Lines } from '../../../src/service/waiting/lines.js';
+import { type WaitQueueOwner, WaitQueues } from '../../../src/service/waiting/lines.js';
 import { Waits } from '../../../src/service/waiting/waits.js';
 import type { KvReply, KvRequest } from '../../../src/store/requests.js';
 import type { Life } from '../life.js';
@@ -17,14 +17,14 @@ export class QueueNode {
   readonly life: Life;
   readonly host: string;
   readonly thread: SimThread;
-  readonly lines: Lines;
+  readonly lines: WaitQueues;
   readonly waits: Waits;
 
-  constructor(life: Life, keeperAt: (address: string) => LineKeeper | undefined) {
+  constructor(life: Life, keeperAt: (address: string) => WaitQueueOwner | undefined) {
     this.life = life;
     this.host = life.host;
     this.thread = life.dataThread;
-    this.lines = new Lines(life.watch, this.thread);
+    this.lines = new WaitQueues(life.watch, this.thread);
     this.waits = new Waits({ topology: life.topology, scheduler: this.thread, keeperAt });
   }
 
@@ -61,8 +61,8 @@ export class QueueNode {
     const requests = [{ type: 'get', key: QUEUE, hash: { type: 'any' } }] as const;
     const reply = await this.ask({ type: 'transaction', key: QUEUE, unchanged: [], requests, script });
     if (reply instanceof DcacheError) return reply;
-    assert(reply.type === 'transaction' && reply.told !== undefined, 'commands are answered with replies');
-    const replies = decodeReplies(reply.told);
+    assert(reply.type === 'transaction' && reply.encodedReply !== undefined, 'commands are answered with replies');
+    const replies = decodeReplies(reply.encodedReply);
     assert(typeof replies === 'object' && !('refused' in replies), 'a push or a pop is carried out');
     const [first = '', element = ''] = replies.map(toLatin1).join('').split('\r\n');
     assert(!first.startsWith('-'), first);

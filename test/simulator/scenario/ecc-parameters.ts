@@ -5,7 +5,7 @@ import type { EccTimings } from '../../../src/cluster/ecc-timings.js';
 import { type Persist, PERSISTS } from '../../../src/cluster/members.js';
 import { partitionOfSlot, slotOf } from '../../../src/cluster/slots.js';
 import { MAX_SEGMENTS, SegmentLayout } from '../../../src/store/layout.js';
-import { leastCapBytes } from '../../../src/replication/memory-reserve.js';
+import { minMemoryLimitBytes } from '../../../src/replication/memory-reserve.js';
 import { NO_CAP, type EvictionPolicy, type MemoryRules } from '../../../src/store/reclaim/memory-cap.js';
 import {
   ALL_STOPPED,
@@ -187,7 +187,7 @@ function drawEviction(draw: Draw, { k, m }: Code): Eviction | undefined {
       [{ count: 16, bytes: 8 * KIB }, largest],
     ),
   );
-  const leastBytes = leastCapBytes({ k, m, layout });
+  const leastBytes = minMemoryLimitBytes({ k, m, layout });
   const policy = draw.one<EvictionPolicy>('eviction', 'lru', 'lru', 'ttl');
   // One for all: a node that comes back with less than it had cannot hold its part, and says so for minutes.
   return { layout, memoryRules: [{ maxBytes: leastBytes + draw.one('cap', 0, 0, 128 * KIB), policy }] };
@@ -344,7 +344,7 @@ function drawTimings(draw: Draw, minElectionTimeoutMs: number): EccTimings {
 function drawMemoryRules(draw: Draw, { k, m }: Code, layout: SegmentLayout): readonly MemoryRules[] {
   const MIB = 1024 * 1024;
   const shape = { k, m, layout };
-  const maxBytes = Math.max(2 * MIB, leastCapBytes(shape));
+  const maxBytes = Math.max(2 * MIB, minMemoryLimitBytes(shape));
   return draw.one<readonly MemoryRules[]>(
     'memory rules',
     [NO_CAP],

@@ -67,7 +67,7 @@ test.each<[string, WriteRequest, string]>([
     { type: 'change-hash', key, change: { type: 'edit', fields: [{ name: key, value }], names: [key], of: 'list' } },
     '1301611306010161026263010161',
   ],
-  ['new name of a hash', { type: 'change-hash', key, change: { type: 'take-over', from: value } }, '13016107026263'],
+  ['new name of a hash', { type: 'change-hash', key, change: { type: 'rename', from: value } }, '13016107026263'],
   [
     'what a long script has done',
     { type: 'transaction', key, unchanged: [], requests: [{ type: 'inspect', key }], atIndex: 7 },

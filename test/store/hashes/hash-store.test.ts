@@ -2,7 +2,7 @@
 import fc from 'fast-check';
 import { beforeEach, describe, expect, test } from 'vitest';
 import { pageIn, valuesIn } from '../../../src/store/hashes/hash-answers.js';
-import { ALWAYS, type HashChange, type HashQuestion, type KeyRequest } from '../../../src/store/requests.js';
+import { ALWAYS, type HashChange, type FieldQuery, type KeyRequest } from '../../../src/store/requests.js';
 import { SegmentKvStore } from '../../../src/store/segment-kv-store.js';
 import { bytes } from '../store-fixture.js';
 
@@ -21,7 +21,7 @@ const fill = (from: number, to: number): void => {
   const fields = Array.from({ length: to - from }, (_, i) => fieldNamed(from + i));
   for (let at = 0; at < fields.length; at += 500) change({ type: 'set', fields: fields.slice(at, at + 500) });
 };
-const ask = (hash: HashQuestion): Uint8Array | null => {
+const ask = (hash: FieldQuery): Uint8Array | null => {
   const reply = store.read({ type: 'get', key: KEY, hash }, 0);
   if (reply.type !== 'get') throw new Error(`answered by ${reply.type}`);
   return reply.value;

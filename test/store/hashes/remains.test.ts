@@ -17,7 +17,7 @@ beforeEach(() => {
 });
 
 const changing = (key: string, change: HashChange): WriteRequest => ({ type: 'change-hash', key: bytes(key), change });
-const renaming = (from: string, to: string): WriteRequest => changing(to, { type: 'take-over', from: bytes(from) });
+const renaming = (from: string, to: string): WriteRequest => changing(to, { type: 'rename', from: bytes(from) });
 const deleting = (key: string): WriteRequest => ({ type: 'delete', key: bytes(key), condition: ALWAYS });
 const expiring = (key: string, atMs: number): WriteRequest => ({
   type: 'expire',

@@ -2,19 +2,19 @@ import { beforeEach, expect, test, vi } from 'vitest';
 import { toLatin1 } from '../../../src/base/bytes.js';
 import { ALWAYS, FOREVER, type Lifetime } from '../../../src/store/requests.js';
 import { SegmentKvStore } from '../../../src/store/segment-kv-store.js';
-import { KeyNews } from '../../../src/store/watch/key-news.js';
+import { KeyEventBuffer } from '../../../src/store/watch/key-news.js';
 import { KeyWatch } from '../../../src/store/watch/key-watch.js';
 
 const BRIEF: Lifetime = { type: 'ttl', ttlMs: 10 };
 
 let watch: KeyWatch;
-let news: KeyNews;
+let news: KeyEventBuffer;
 let store: SegmentKvStore;
 let told: string[];
 
 beforeEach(() => {
   watch = new KeyWatch();
-  news = new KeyNews(watch);
+  news = new KeyEventBuffer(watch);
   store = new SegmentKvStore({ news });
   told = [];
 });

@@ -10,7 +10,7 @@
 import { DcacheError, reasonOf } from '../../../base/errors.js';
 import type { ClusterId } from '../../../base/ids.js';
 import type { Logger } from '../../../base/log.js';
-import { type Group, type GroupMember, placeOf } from '../../../cluster/cluster-map.js';
+import { type Group, type GroupMember, shardPositionOf } from '../../../cluster/cluster-map.js';
 import type { Persist } from '../../../cluster/members.js';
 import type { GroupImage, ImageHead, LiveHoldings } from '../../../replication/group-image.js';
 import { cutImage, isLacking } from '../../../replication/image-codec.js';
@@ -33,14 +33,14 @@ const UNAWAITED_PATIENCE = 5;
 const REFUSING_PATIENCE = 4;
 
 /** What the shell gives. */
-export interface DiskParts {
+export interface DiskDeps {
   readonly disk: ValueDisk;
   readonly rules: DiskRules;
   /** As it is now. */
   persist(): Persist;
 }
 
-export interface CheckpointsParts extends DiskParts {
+export interface CheckpointsDeps extends DiskDeps {
   readonly self: GroupMember;
   readonly m: number;
   readonly scheduler: Scheduler;
@@ -64,7 +64,7 @@ export interface CheckpointsParts extends DiskParts {
 export class Checkpoints {
   /** Why the disk does not have what it should; undefined while it works. */
   failure: string | undefined;
-  private readonly parts: CheckpointsParts;
+  private readonly deps: CheckpointsDeps;
   private readonly groups = new Map<number, KeptGroup>();
   private readonly watchdog = new FlushWatchdog();
   private journal: Journal | undefined;
@@ -79,8 +79,8 @@ export class Checkpoints {
   private retryAtMs = -Infinity;
   private cancelLook: (() => void) | undefined;
 
-  constructor(parts: CheckpointsParts) {
-    this.parts = parts;
+  constructor(deps: CheckpointsDeps) {
+    this.deps = deps;
   }
 
   /** Before `open`: goes on with the journal of earlier lives, carefully until the setting is known. */
@@ -124,20 +124,20 @@ export class Checkpoints {
 
   /** The error for writes while the disk is stuck. */
   get refusal(): DcacheError | undefined {
-    const mayBeHandedOver = this.isHung && this.watchdog.waitedMs < REFUSING_PATIENCE * this.parts.rules.overdueMs;
+    const mayBeHandedOver = this.isHung && this.watchdog.waitedMs < REFUSING_PATIENCE * this.deps.rules.overdueMs;
     if (!this.isStuck || mayBeHandedOver) return undefined;
-    const what = `${this.parts.self.nodeId} cannot write to its disk (${this.failure ?? ''}); nothing is done`;
+    const what = `${this.deps.self.nodeId} cannot write to its disk (${this.failure ?? ''}); nothing is done`;
     return new DcacheError('DISK_FULL', `${what}: mend that, or do without it: dcache cluster persist stop`);
   }
 
   /** Groups that this node is in sync in and that a power cut would take from it, though the setting says otherwise. */
   get unsavedGroups(): number {
-    const persist = this.parts.persist();
+    const persist = this.deps.persist();
     if (persist === 'off' || persist === 'stop') return 0;
     const isAsSet = this.journal?.promised === persist && this.state !== 'ending';
     const { adopting } = this;
     const isUnsaved = ({ id, firstFile, begunAt }: KeptGroup): boolean =>
-      this.parts.replica(id)?.isInSync === true &&
+      this.deps.replica(id)?.isInSync === true &&
       (!isAsSet || firstFile === undefined || begunAt > (this.journal?.flushed ?? 0) || adopting.includes(id));
     return [...this.groups.values()].filter(isUnsaved).length;
   }
@@ -145,14 +145,14 @@ export class Checkpoints {
   /** The groups whose shutdown image the journal has not adopted durably yet (I36). */
   get adopting(): readonly number[] {
     const isAdopting = (group: KeptGroup): boolean =>
-      group.isAdopting((position) => this.parts.replica(group.id)?.state(position)?.log.durableIndex ?? 0);
+      group.isAdopting((position) => this.deps.replica(group.id)?.state(position)?.log.durableIndex ?? 0);
     return [...this.groups.values()].filter(isAdopting).map(({ id }) => id);
   }
 
   /** Makes a shutdown image that this life resumes from the base of the journal. Returns false if there is no journal. */
   tryAdopt(image: GroupImage): boolean {
     const { journal } = this;
-    const place = this.parts.place();
+    const place = this.deps.place();
     if (journal === undefined || place === undefined || this.state === 'ending') return false;
     this.of(image.group).adopt(journal, image, place.mapIndex);
     return true;
@@ -181,16 +181,16 @@ export class Checkpoints {
 
   /** Before groups take their roles. */
   takeSetting(): void {
-    const { parts, journal } = this;
-    if (this.state === 'ending' || this.state === 'stopped' || parts.scheduler.nowMs() < this.retryAtMs) return;
-    const persist = parts.persist();
-    const flushing = persist === 'always' || (persist === 'everysec' && parts.isTold()) ? persist : undefined;
+    const { deps, journal } = this;
+    if (this.state === 'ending' || this.state === 'stopped' || deps.scheduler.nowMs() < this.retryAtMs) return;
+    const persist = deps.persist();
+    const flushing = persist === 'always' || (persist === 'everysec' && deps.isTold()) ? persist : undefined;
     if (journal === undefined) {
       if (flushing === undefined) return;
       this.journal = this.newJournal(flushing, this.nextFile);
       if (this.state === 'open') this.journal.open();
     } else if (flushing === 'always') journal.flushAs(flushing);
-    else if (this.state === 'open' && parts.isUpToDate()) {
+    else if (this.state === 'open' && deps.isUpToDate()) {
       if (flushing === undefined || journal.hasFailed) this.endJournal(journal);
       else journal.flushAs(flushing);
     }
@@ -199,25 +199,25 @@ export class Checkpoints {
   /** Now and then, and whenever the map has changed. */
   step(): void {
     this.takeSetting();
-    const { journal, parts } = this;
+    const { journal, deps } = this;
     if (journal !== undefined) this.watchFlushes(journal);
     if (journal === undefined || this.state !== 'open') return;
     const groups = [...this.groups.values()];
     for (const group of groups) {
-      if (group.firstFile !== undefined && group.logs.length === 0 && parts.isDecided(group.id)) {
+      if (group.firstFile !== undefined && group.logs.length === 0 && deps.isDecided(group.id)) {
         group.onLaidDown();
         this.removeImage(group.id);
       }
       if (group.next?.state === 'written') this.maybeName(journal, group, group.next);
     }
-    const place = parts.isUpToDate() ? parts.place() : undefined;
-    if (place !== undefined) journal.forgetEarlierLives(place.mapIndex);
-    if (!this.isWriting && parts.scheduler.nowMs() >= this.retryAtMs) this.cutNext(journal, groups);
+    const place = deps.isUpToDate() ? deps.place() : undefined;
+    if (place !== undefined) journal.forgetEarlierIncarnations(place.mapIndex);
+    if (!this.isWriting && deps.scheduler.nowMs() >= this.retryAtMs) this.cutNext(journal, groups);
     journal.trim(Math.min(...groups.map(({ firstFile, next }) => firstFile ?? next?.file ?? Infinity)));
     this.cancelLook?.();
     const isResting = groups.some(wantsRest);
     if (!isResting && groups.every(({ next }) => next?.state !== 'written')) return;
-    this.cancelLook = parts.scheduler.after(isResting ? RESTING_MS : WAITING_MS, () => this.step());
+    this.cancelLook = deps.scheduler.after(isResting ? RESTING_MS : WAITING_MS, () => this.step());
   }
 
   /** No image is begun or named any more. */
@@ -246,26 +246,26 @@ export class Checkpoints {
   }
 
   private newJournal(flushing: Flushing, firstFile: number, before?: ReadJournal): Journal {
-    const { self, m, disk, rules, scheduler } = this.parts;
+    const { self, m, disk, rules, scheduler } = this.deps;
     const onFlushed = (groups: ReadonlySet<number>): void => {
       this.watchdog.onCompleted();
       const isNews = this.isContinued || (this.failure !== undefined && scheduler.nowMs() >= this.retryAtMs);
-      if (this.watchdog.state === 'probation') this.parts.onNews();
+      if (this.watchdog.state === 'probation') this.deps.onNews();
       else if (isNews) this.onWorking();
-      for (const group of groups) this.parts.onProgress(group);
+      for (const group of groups) this.deps.onProgress(group);
     };
     const onFailure = (error: unknown): void => {
       if (this.journal?.hasFailed === true) this.watchdog.reset();
       this.onFailure(error);
       this.step();
     };
-    const isTold = (): boolean => this.parts.isTold();
+    const isTold = (): boolean => this.deps.isTold();
     const parts = { life: self.incarnation, m, disk, rules, scheduler, isTold, onFlushed, onFailure };
     return new Journal(parts, flushing, firstFile, before);
   }
 
   private watchFlushes(journal: Journal): void {
-    const { rules, scheduler } = this.parts;
+    const { rules, scheduler } = this.deps;
     const limitMs = rules.overdueMs * (journal.isWaitedFor ? 1 : UNAWAITED_PATIENCE);
     if (this.watchdog.check(journal.outstanding, limitMs, scheduler.nowMs())) {
       this.onFailure(`a flush has not completed within ${Math.round(limitMs)} ms`);
@@ -274,7 +274,7 @@ export class Checkpoints {
   }
 
   private endJournal(journal: Journal): void {
-    const { scheduler, rules } = this.parts;
+    const { scheduler, rules } = this.deps;
     this.state = 'ending';
     for (const group of this.groups.values()) group.dropNext();
     const onEnded = (): void => {
@@ -284,12 +284,12 @@ export class Checkpoints {
       this.watchdog.reset();
       this.isContinued = false;
       this.nextFile = journal.file + 1;
-      if (this.parts.persist() === 'everysec') this.retryAtMs = scheduler.nowMs() + rules.retryMs;
+      if (this.deps.persist() === 'everysec') this.retryAtMs = scheduler.nowMs() + rules.retryMs;
       else this.onWorking();
       for (const group of this.groups.values()) {
         group.onJournalGone();
         this.removeImage(group.id);
-        this.parts.onProgress(group.id);
+        this.deps.onProgress(group.id);
       }
     };
     journal.end().then(onEnded, (error: unknown) => {
@@ -301,36 +301,36 @@ export class Checkpoints {
   }
 
   private cutNext(journal: Journal, groups: readonly KeptGroup[]): void {
-    const { parts } = this;
-    const nowMs = parts.scheduler.nowMs();
-    const mostBytes = Math.max(parts.rules.leastJournalBytes, parts.heldBytes());
+    const { deps } = this;
+    const nowMs = deps.scheduler.nowMs();
+    const mostBytes = Math.max(deps.rules.leastJournalBytes, deps.heldBytes());
     const rank = (group: KeptGroup): number => (wantsRest(group) ? -1 : (group.firstFile ?? 0));
     for (const group of groups.toSorted((a, b) => rank(a) - rank(b))) {
       const { firstFile, head } = group;
       if (group.next !== undefined || head === undefined || nowMs < group.sparedUntilMs) continue;
       const isDue = firstFile === undefined || journal.bytesFrom(firstFile) > mostBytes;
-      const holdings = isDue || group.isLacking ? parts.replica(group.id)?.liveHoldings() : undefined;
+      const holdings = isDue || group.isLacking ? deps.replica(group.id)?.liveHoldings() : undefined;
       const isOfUse = holdings !== undefined && (isDue || holdings === 'changing' || !isLacking(head, holdings));
       if (isOfUse && holdings === 'changing' && nowMs - (group.restsSinceMs ??= nowMs) < LONGEST_REST_MS) return;
       if (wantsRest(group)) {
         group.restsSinceMs = undefined;
-        group.sparedUntilMs = nowMs + (isDue ? LONGEST_REST_MS : parts.rules.retryMs);
-        parts.onProgress(group.id);
+        group.sparedUntilMs = nowMs + (isDue ? LONGEST_REST_MS : deps.rules.retryMs);
+        deps.onProgress(group.id);
       }
       if (isOfUse && holdings !== 'changing') return this.cut(journal, group, head, holdings);
     }
   }
 
   private cut(journal: Journal, group: KeptGroup, head: ImageHead, holdings: LiveHoldings): void {
-    const { parts } = this;
+    const { deps } = this;
     const { id } = group;
-    const name = { life: parts.self.incarnation, serial: ++this.cuts };
+    const name = { life: deps.self.incarnation, serial: ++this.cuts };
     const indexes = holdings.partitions.flatMap(({ position, appliedIndex: index }) => {
-      const log = parts.replica(id)?.state(position)?.log;
+      const log = deps.replica(id)?.state(position)?.log;
       if (log !== undefined && log.journal === undefined) group.attach(position, log);
       return log === undefined ? [] : [{ log, index }];
     });
-    const cut = cutImage({ ...head, ...parts.place() }, name, holdings);
+    const cut = cutImage({ ...head, ...deps.place() }, name, holdings);
     const { file } = journal;
     const recorded = journal.mark({ type: 'cut', group: id, name });
     const next: NextImage = { cut, file, recorded, indexes, state: 'writing' };
@@ -339,7 +339,7 @@ export class Checkpoints {
     const onWritten = (): void => {
       next.state = 'written';
     };
-    void parts.disk
+    void deps.disk
       .writeImage(
         id,
         whileHolds(cut.pieces, () => group.next === next),
@@ -353,17 +353,17 @@ export class Checkpoints {
   }
 
   private maybeName(journal: Journal, group: KeptGroup, next: NextImage): void {
-    const { parts } = this;
+    const { deps } = this;
     // A primary tells what is durable to those of whom it has heard that they have a journal.
-    if (next.indexes.some(({ log, index }) => log.durableIndex < index)) return parts.onProgress(group.id);
+    if (next.indexes.some(({ log, index }) => log.durableIndex < index)) return deps.onProgress(group.id);
     if (journal.flushed < next.recorded) return;
     next.state = 'naming';
-    parts.disk.nameImage(group.id).then(
+    deps.disk.nameImage(group.id).then(
       () => {
         if (group.next !== next) return;
         group.onNamed(next);
         if (this.failure !== undefined && !journal.hasFailed && !this.mustLeave) this.onWorking();
-        parts.onProgress(group.id);
+        deps.onProgress(group.id);
         this.step();
       },
       (error: unknown) => this.onImageFailed(group, next, error),
@@ -371,37 +371,39 @@ export class Checkpoints {
   }
 
   private onImageFailed(group: KeptGroup, next: NextImage, error: unknown): void {
-    const { journal, parts } = this;
+    const { journal, deps } = this;
     if (group.next !== next) return;
     group.dropNext();
     this.onFailure(error);
     // A learner would wait for its image for ever.
     if (journal !== undefined && this.state === 'open' && !journal.isWaitedFor) this.endJournal(journal);
-    else this.retryAtMs = parts.scheduler.nowMs() + parts.rules.retryMs;
+    else this.retryAtMs = deps.scheduler.nowMs() + deps.rules.retryMs;
   }
 
   private removeImage(group: number): void {
-    this.parts.disk.removeImage(group).catch((error: unknown) => this.onFailure(error));
+    this.deps.disk.removeImage(group).catch((error: unknown) => this.onFailure(error));
   }
 
   private onFailure(error: unknown): void {
     const reason = reasonOf(error);
-    if (reason !== this.failure) this.parts.logger.error({ reason }, 'values cannot be written to the disk');
+    if (reason !== this.failure) this.deps.logger.error({ reason }, 'values cannot be written to the disk');
     this.failure = reason;
-    this.parts.onNews();
+    this.deps.onNews();
   }
 
   private onWorking(): void {
-    if (this.failure !== undefined) this.parts.logger.info({}, 'the disk holds nothing up any more');
+    if (this.failure !== undefined) this.deps.logger.info({}, 'the disk holds nothing up any more');
     this.failure = undefined;
     this.isContinued = false;
-    this.parts.onNews();
+    this.deps.onNews();
   }
 
   private headOf(group: Group): ImageHead | undefined {
-    const { nodeId } = this.parts.self;
-    const place = this.parts.place();
-    return place && { ...place, nodeId, group: group.id, place: placeOf(group, nodeId), logStarts: group.logStarts };
+    const { nodeId } = this.deps.self;
+    const place = this.deps.place();
+    return (
+      place && { ...place, nodeId, group: group.id, place: shardPositionOf(group, nodeId), logStarts: group.logStarts }
+    );
   }
 }
 

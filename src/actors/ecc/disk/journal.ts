@@ -11,7 +11,7 @@ import type { Incarnation } from '../../../base/ids.js';
 import {
   finishFrame,
   FRAME_HEAD_BYTES,
-  type JournalLife,
+  type JournalIncarnation,
   type JournalRecord,
   writeRecord,
 } from '../../../replication/journal-codec.js';
@@ -33,7 +33,7 @@ const PAUSE_MS = 1;
 /** With each flush, so that a disk which has become slower is not taken for a busy machine. */
 const QUICKEST_AGES_BY = 1.01;
 
-export interface JournalParts {
+export interface JournalDeps {
   readonly life: Incarnation;
   /** Of the code. */
   readonly m: number;
@@ -68,21 +68,21 @@ export class Journal {
   hasFailed = false;
   /** How it is flushed, as far as the disk says so. */
   promised: Flushing | undefined;
-  private readonly parts: JournalParts;
+  private readonly deps: JournalDeps;
   private flushing: Flushing;
   /** The disk calls this life whole, or is about to. */
   private maySayWhole: boolean;
-  private earlierLives: readonly JournalLife[];
+  private earlierIncarnations: readonly JournalIncarnation[];
   /** Maps before it may name lives that are forgotten. */
   private mapIndex: number;
-  private owesLives = true;
+  private owesIncarnations = true;
   /** Lengths by number, ascending; the last one takes the next frame. */
   private readonly files: Map<number, number>;
   private newestFile: number;
   private writer = new ByteWriter().skip(FRAME_HEAD_BYTES);
   /** With entries in `writer`, or more to be said of what is durable. */
   private touched = new Set<JournaledLog>();
-  private underWay: Flush | undefined;
+  private inProgress: Flush | undefined;
   private cancelTimer: (() => void) | undefined;
   private isDue = false;
   /** Between two flushes. */
@@ -95,11 +95,11 @@ export class Journal {
   private removal: OutstandingWrite | undefined;
 
   /** @param before what earlier lives have left; else `firstFile` is above all that are there */
-  constructor(parts: JournalParts, flushing: Flushing, firstFile: number, before?: ReadJournal) {
-    this.parts = parts;
+  constructor(deps: JournalDeps, flushing: Flushing, firstFile: number, before?: ReadJournal) {
+    this.deps = deps;
     this.flushing = flushing;
     this.maySayWhole = flushing === 'always';
-    this.earlierLives = before?.lives ?? [];
+    this.earlierIncarnations = before?.lives ?? [];
     this.mapIndex = before?.mapIndex ?? 0;
     this.files = new Map(before?.files);
     this.newestFile = firstFile;
@@ -107,12 +107,12 @@ export class Journal {
   }
 
   get isTold(): boolean {
-    return this.parts.isTold();
+    return this.deps.isTold();
   }
 
   /** Also where the disk is slower than the writes. */
   get isWaitedFor(): boolean {
-    return this.maySayWhole || this.writer.length > this.parts.rules.mostUnflushedBytes;
+    return this.maySayWhole || this.writer.length > this.deps.rules.mostUnflushedBytes;
   }
 
   /** In which the next record will lie. */
@@ -123,13 +123,13 @@ export class Journal {
   /** The flush or removal that the disk has been asked for and has not answered. */
   get outstanding(): OutstandingWrite | undefined {
     if (this.state === 'over') return this.removal;
-    return this.hasFailed ? undefined : this.underWay;
+    return this.hasFailed ? undefined : this.inProgress;
   }
 
   /** Returns the disk space that the files from that one on may take. */
   bytesFrom(first: number): number {
     let bytes = 0;
-    for (const [file, length] of this.files) if (file >= first) bytes += length + this.parts.rules.preallocatedBytes;
+    for (const [file, length] of this.files) if (file >= first) bytes += length + this.deps.rules.preallocatedBytes;
     return bytes;
   }
 
@@ -143,26 +143,26 @@ export class Journal {
     if (flushing === this.flushing) return;
     this.flushing = flushing;
     this.maySayWhole ||= flushing === 'always';
-    this.owesLives = true;
+    this.owesIncarnations = true;
     this.flushSoon();
   }
 
   /** The map at that index names none of them any more. */
-  forgetEarlierLives(mapIndex: number): void {
-    if (this.earlierLives.length > 0) this.mapIndex = mapIndex;
-    this.earlierLives = [];
+  forgetEarlierIncarnations(mapIndex: number): void {
+    if (this.earlierIncarnations.length > 0) this.mapIndex = mapIndex;
+    this.earlierIncarnations = [];
   }
 
   /** Makes the next process wait for the map at that index before it decides on what the journal covers. */
   ignoreMapsBefore(mapIndex: number): void {
     this.mapIndex = Math.max(this.mapIndex, mapIndex);
-    this.owesLives = true;
+    this.owesIncarnations = true;
   }
 
   /** Flushes soon even if nothing is written, in order to learn how long the disk takes. */
   probe(): void {
-    if (this.underWay !== undefined) return;
-    this.owesLives = true;
+    if (this.inProgress !== undefined) return;
+    this.owesIncarnations = true;
     this.flushSoon();
   }
 
@@ -189,7 +189,7 @@ export class Journal {
     const [oldest = Infinity] = this.files.keys();
     if (this.isTrimming || this.state !== 'open' || oldest >= Math.min(first, this.newestFile - 1)) return;
     this.isTrimming = true;
-    this.parts.disk.removeJournal(oldest).then(
+    this.deps.disk.removeJournal(oldest).then(
       () => {
         this.files.delete(oldest);
         this.isTrimming = false;
@@ -197,7 +197,7 @@ export class Journal {
       },
       (error: unknown) => {
         this.isTrimming = false;
-        this.parts.onFailure(error);
+        this.deps.onFailure(error);
       },
     );
   }
@@ -207,20 +207,20 @@ export class Journal {
     this.stop();
     for (const file of this.files.keys()) {
       this.removal = { bytes: 0 };
-      await this.parts.disk.removeJournal(file).finally(() => (this.removal = undefined));
+      await this.deps.disk.removeJournal(file).finally(() => (this.removal = undefined));
       this.files.delete(file);
     }
   }
 
   /** The process ends, and has acknowledged the last thing: the journal is whole, whatever the setting. */
   async close(): Promise<void> {
-    const { underWay, state } = this;
+    const { inProgress, state } = this;
     this.stop();
     if (state !== 'open') return;
     this.flushing = 'always';
-    this.owesLives = true;
-    const last = [...(underWay !== undefined && this.hasFailed ? [underWay] : []), this.nextFlush()];
-    await Promise.all(last.map(({ file, offset, frame }) => this.parts.disk.writeJournal(file, offset, frame)));
+    this.owesIncarnations = true;
+    const last = [...(inProgress !== undefined && this.hasFailed ? [inProgress] : []), this.nextFlush()];
+    await Promise.all(last.map(({ file, offset, frame }) => this.deps.disk.writeJournal(file, offset, frame)));
   }
 
   /** Writes nothing more. */
@@ -239,12 +239,12 @@ export class Journal {
     const previousBytes = this.files.get(file - 1) ?? 0;
     this.newestFile = file;
     this.files.set(file, 0);
-    this.write({ type: 'head', m: this.parts.m, previousBytes });
-    this.owesLives = true;
+    this.write({ type: 'head', m: this.deps.m, previousBytes });
+    this.owesIncarnations = true;
   }
 
   private planFlush(): void {
-    const { rules, scheduler } = this.parts;
+    const { rules, scheduler } = this.deps;
     if (this.maySayWhole || this.writer.length >= rules.frameBytes) return this.flushSoon();
     if (this.cancelTimer !== undefined || this.state === 'over') return;
     this.cancelTimer = scheduler.after(rules.secondMs, () => {
@@ -256,12 +256,12 @@ export class Journal {
   private flushSoon(): void {
     if (this.isDue) return;
     this.isDue = true;
-    if (this.underWay === undefined) this.flushBehindGroups();
+    if (this.inProgress === undefined) this.flushBehindGroups();
   }
 
   /** Primaries close their entries when the turn is gathered: these would else need a flush of their own. */
   private flushBehindGroups(): void {
-    const { scheduler } = this.parts;
+    const { scheduler } = this.deps;
     scheduler.whenGathered(() => scheduler.whenGathered(this.flushIfDue));
   }
 
@@ -270,41 +270,41 @@ export class Journal {
   };
 
   private flush(): void {
-    if (this.state !== 'open' || this.underWay !== undefined) return;
+    if (this.state !== 'open' || this.inProgress !== undefined) return;
     this.isDue = false;
     this.cancelTimer?.();
     this.cancelTimer = undefined;
-    this.underWay = this.nextFlush();
-    this.tryToFlush(this.underWay);
+    this.inProgress = this.nextFlush();
+    this.tryToFlush(this.inProgress);
   }
 
   private nextFlush(): Flush {
-    const { writer, newestFile: file, parts } = this;
+    const { writer, newestFile: file, deps } = this;
     const logs = [...this.touched];
     this.touched.clear();
     for (const log of logs) {
       const index = log.beginFlush();
       if (index > 0) writeRecord(writer, { type: 'durable', group: log.group, position: log.position, index });
     }
-    const saysWhole = this.owesLives ? this.flushing === 'always' : undefined;
+    const saysWhole = this.owesIncarnations ? this.flushing === 'always' : undefined;
     if (saysWhole !== undefined) {
-      const lives = [...this.earlierLives, { incarnation: parts.life, isWhole: saysWhole }];
+      const lives = [...this.earlierIncarnations, { incarnation: deps.life, isWhole: saysWhole }];
       writeRecord(writer, { type: 'lives', mapIndex: this.mapIndex, lives });
-      this.owesLives = false;
+      this.owesIncarnations = false;
     }
     const offset = this.files.get(file) ?? 0;
     const frame = finishFrame(writer, file, offset);
-    const beganAtMs = parts.scheduler.nowMs();
+    const beganAtMs = deps.scheduler.nowMs();
     const flush = { file, offset, frame, bytes: frame.length, logs, recorded: this.recorded, saysWhole, beganAtMs };
-    this.writer = new ByteWriter(Math.min(frame.length + FRAME_HEAD_BYTES, parts.rules.frameBytes));
+    this.writer = new ByteWriter(Math.min(frame.length + FRAME_HEAD_BYTES, deps.rules.frameBytes));
     this.writer.skip(FRAME_HEAD_BYTES);
     this.files.set(file, offset + frame.length);
-    if (offset + frame.length >= parts.rules.fileBytes) this.beginFile(file + 1);
+    if (offset + frame.length >= deps.rules.fileBytes) this.beginFile(file + 1);
     return flush;
   }
 
   private tryToFlush(flush: Flush): void {
-    const { disk, scheduler, rules } = this.parts;
+    const { disk, scheduler, rules } = this.deps;
     disk.writeJournal(flush.file, flush.offset, flush.frame).then(
       () => this.onFlushed(flush),
       (error: unknown) => {
@@ -315,31 +315,31 @@ export class Journal {
           this.cancelTimer = undefined;
           this.tryToFlush(flush);
         });
-        this.parts.onFailure(error);
+        this.deps.onFailure(error);
       },
     );
   }
 
   private onFlushed({ logs, recorded, saysWhole, beganAtMs }: Flush): void {
     if (this.state === 'over') return;
-    this.underWay = undefined;
+    this.inProgress = undefined;
     this.hasFailed = false;
     this.flushed = recorded;
     if (saysWhole !== undefined) this.promised = saysWhole ? 'always' : 'everysec';
-    if (saysWhole === false && this.flushing === 'everysec' && !this.owesLives) this.maySayWhole = false;
+    if (saysWhole === false && this.flushing === 'everysec' && !this.owesIncarnations) this.maySayWhole = false;
     for (const log of logs) log.endFlush();
     const groups = new Set((this.isWaitedFor ? logs : [...logs, ...this.touched]).map(({ group }) => group));
-    const tookMs = this.parts.scheduler.nowMs() - beganAtMs;
+    const tookMs = this.deps.scheduler.nowMs() - beganAtMs;
     this.quickestMs = Math.min(tookMs, this.quickestMs * QUICKEST_AGES_BY);
     if (this.maySayWhole && logs.length >= MANY_LOGS && tookMs > this.quickestMs + LATE_MS) this.pause();
     if (this.isDue) this.flushBehindGroups();
     else if (this.touched.size > 0) this.planFlush();
-    this.parts.onFlushed(groups);
+    this.deps.onFlushed(groups);
   }
 
   private pause(): void {
     this.isPaused = true;
-    this.parts.scheduler.after(PAUSE_MS, () => {
+    this.deps.scheduler.after(PAUSE_MS, () => {
       this.isPaused = false;
       if (this.isDue) this.flushBehindGroups();
     });

@@ -16,7 +16,7 @@ export interface NextImage {
   state: 'writing' | 'written' | 'naming';
 }
 
-interface KeptGroupParts {
+interface KeptGroupDeps {
   journal(): Journal | undefined;
   headOf(group: Group): ImageHead | undefined;
 }
@@ -37,17 +37,17 @@ export class KeptGroup implements GroupJournal {
   isLacking = false;
   restsSinceMs: number | undefined;
   sparedUntilMs = -Infinity;
-  private readonly parts: KeptGroupParts;
+  private readonly deps: KeptGroupDeps;
   /** The applied index of each partition in an adopted shutdown image, by position, until all of them are durable. */
   private adopted: Map<number, number> | undefined;
 
-  constructor(id: number, parts: KeptGroupParts) {
+  constructor(id: number, deps: KeptGroupDeps) {
     this.id = id;
-    this.parts = parts;
+    this.deps = deps;
   }
 
   get mayComplete(): boolean {
-    return this.parts.journal() === undefined || (this.firstFile !== undefined && this.logs.length > 0);
+    return this.deps.journal() === undefined || (this.firstFile !== undefined && this.logs.length > 0);
   }
 
   get hasAdopted(): boolean {
@@ -68,7 +68,7 @@ export class KeptGroup implements GroupJournal {
   /** Whether a power cut could still take an adopted image from this life, or leave the image ahead of other journals. */
   isAdopting(durableIndexOf: (position: number) => number): boolean {
     if (this.adopted === undefined) return false;
-    const isFlushed = this.begunAt <= (this.parts.journal()?.flushed ?? 0);
+    const isFlushed = this.begunAt <= (this.deps.journal()?.flushed ?? 0);
     if (!isFlushed || [...this.adopted].some(([position, index]) => durableIndexOf(position) < index)) return true;
     this.adopted = undefined;
     return false;
@@ -76,12 +76,12 @@ export class KeptGroup implements GroupJournal {
 
   /** Before its replica hears of it. */
   onMap(group: Group): void {
-    this.head = this.parts.headOf(group);
+    this.head = this.deps.headOf(group);
   }
 
   onLog(position: number, log: PartitionLog, isInherited: boolean): void {
     const { head } = this;
-    const journal = this.parts.journal();
+    const journal = this.deps.journal();
     if (journal === undefined || head === undefined || (isInherited && this.firstFile === undefined)) return;
     if (!isInherited && this.logs.length === 0) {
       this.firstFile = journal.file;
@@ -91,13 +91,13 @@ export class KeptGroup implements GroupJournal {
   }
 
   attach(position: number, log: PartitionLog): void {
-    this.parts.journal()?.attach(this.id, position, log);
+    this.deps.journal()?.attach(this.id, position, log);
     this.logs.push(log);
   }
 
   onLaidDown(): void {
     if (this.firstFile !== undefined || this.logs.length > 0)
-      this.parts.journal()?.mark({ type: 'revoke', group: this.id });
+      this.deps.journal()?.mark({ type: 'revoke', group: this.id });
     this.onJournalGone();
   }
 

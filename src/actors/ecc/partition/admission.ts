@@ -25,7 +25,7 @@ const FREED_BYTES_A_MS = 2 * 1024;
 const PATIENCE_SHARE = 0.7;
 const EVER_MS = Number.MIN_SAFE_INTEGER;
 
-export interface AdmissionParts {
+export interface AdmissionDeps {
   readonly primary: LedPartition;
   /** The most that a write may ever cost at this node. */
   readonly largestWriteBytes: () => number;
@@ -36,14 +36,14 @@ export interface AdmissionParts {
 }
 
 export class Admission {
-  private readonly parts: AdmissionParts;
+  private readonly deps: AdmissionDeps;
   /** When a write last had to wait while no member was full. */
   private hopefulAtMs = EVER_MS;
   /** The net growth that consumers have caused since other writes were last allowed to grow. A new primary starts from 0. */
   private reserveUsedBytes = 0;
 
-  constructor(parts: AdmissionParts) {
-    this.parts = parts;
+  constructor(deps: AdmissionDeps) {
+    this.deps = deps;
   }
 
   /**
@@ -57,18 +57,18 @@ export class Admission {
     timeoutMs: number,
     nowMs: number,
   ): 'now' | WriteCost | DcacheError {
-    const { primary } = this.parts;
+    const { primary } = this.deps;
     const { memory } = primary;
     if (memory.allowanceBytes === Infinity && memory.pressure === 'none') return 'now';
     if (memory.pressure === 'none') this.reserveUsedBytes = 0;
     const cost = this.afterReserve(request, costOfWrite(primary.store, request, wallMs));
     const { bytes } = cost;
-    if (this.hasRoomFor(cost)) return 'now';
-    if (bytes > this.parts.largestWriteBytes()) {
+    if (this.hasSpaceFor(cost)) return 'now';
+    if (bytes > this.deps.largestWriteBytes()) {
       return this.refuse(bytes, 'more than the cap ever leaves for one value', 'split it over several keys');
     }
     memory.ask(bytes, nowMs);
-    this.parts.onWaiting();
+    this.deps.onWaiting();
     if (this.isFull(sinceMs, nowMs)) return this.refuse(bytes, 'and no memory is coming back');
     if (this.isImpatient(bytes, sinceMs, timeoutMs, nowMs))
       return this.refuse(bytes, 'and not enough has come free in time');
@@ -80,33 +80,33 @@ export class Admission {
    * is elsewhere, that would be rebuilt again and again, in the very memory that it waits for.
    */
   waitsOn(cost: WriteCost, sinceMs: number, timeoutMs: number, nowMs: number): boolean {
-    if (this.hasRoomFor(cost)) return false;
-    this.parts.primary.memory.ask(cost.bytes, nowMs);
-    this.parts.onWaiting();
+    if (this.hasSpaceFor(cost)) return false;
+    this.deps.primary.memory.ask(cost.bytes, nowMs);
+    this.deps.onWaiting();
     return !this.isFull(sinceMs, nowMs) && !this.isImpatient(cost.bytes, sinceMs, timeoutMs, nowMs);
   }
 
   /** A write that may use the reserve has changed the live bytes of the partition by so much. */
   onConsumerWrite(growthBytes: number): void {
-    if (this.parts.primary.memory.pressure === 'none') return;
+    if (this.deps.primary.memory.pressure === 'none') return;
     this.reserveUsedBytes = Math.max(0, this.reserveUsedBytes + growthBytes);
   }
 
   /** Growth that fits the reserve for consumers is admitted like a write that does not grow. */
   private afterReserve(request: KeyWrite, cost: WriteCost): WriteCost {
     if (request.type !== 'transaction' || request.mayUseReserve !== true) return cost;
-    const { consumerReserveBytes } = this.parts.primary.memory;
+    const { consumerReserveBytes } = this.deps.primary.memory;
     const fits = this.reserveUsedBytes + (cost.growthBytes ?? 0) <= consumerReserveBytes;
     return fits ? { bytes: cost.bytes, grows: false } : cost;
   }
 
-  private hasRoomFor({ bytes, grows }: WriteCost): boolean {
-    const { allowanceBytes, pressure } = this.parts.primary.memory;
+  private hasSpaceFor({ bytes, grows }: WriteCost): boolean {
+    const { allowanceBytes, pressure } = this.deps.primary.memory;
     return bytes === 0 || (bytes <= allowanceBytes && (!grows || pressure === 'none'));
   }
 
   private isFull(sinceMs: number, nowMs: number): boolean {
-    const { memory } = this.parts.primary;
+    const { memory } = this.deps.primary;
     if (memory.pressure !== 'full') {
       this.hopefulAtMs = nowMs;
       return false;
@@ -117,11 +117,11 @@ export class Admission {
 
   private isImpatient(bytes: number, sinceMs: number, timeoutMs: number, nowMs: number): boolean {
     const patienceMs = Math.min(PATIENCE_MS + bytes / FREED_BYTES_A_MS, timeoutMs * PATIENCE_SHARE);
-    return nowMs - sinceMs >= patienceMs && this.parts.primary.memory.isKnownSince(EVER_MS);
+    return nowMs - sinceMs >= patienceMs && this.deps.primary.memory.isKnownSince(EVER_MS);
   }
 
   private refuse(bytes: number, why: string, other = this.wayOut): DcacheError {
-    this.parts.onRefused();
+    this.deps.onRefused();
     return new DcacheError(
       'STORE_FULL',
       `a node that would hold the value has no room for the ${bytes} bytes that it may cost under its --max-memory, ${why}: ` +
@@ -130,7 +130,7 @@ export class Admission {
   }
 
   private get wayOut(): string {
-    const { policy } = this.parts.primary.store.cap;
+    const { policy } = this.deps.primary.store.cap;
     return policy === 'noeviction' ? 'delete keys, or choose an eviction policy' : 'delete keys';
   }
 }

@@ -15,16 +15,16 @@ import { CollectionChecks } from './collection-checks.js';
 import { LargeWrites } from './large-writes.js';
 import { OldValues } from './old-values.js';
 import { PartitionFlush } from './partition-flush.js';
-import type { PartitionServiceParts, Serving } from './partition-parts.js';
+import type { PartitionServiceDeps, Serving } from './partition-parts.js';
 import { PartitionScripts } from './partition-scripts.js';
-import { PartitionUpkeep } from './partition-upkeep.js';
+import { PartitionMaintenance } from './partition-upkeep.js';
 import type { KeyedRequest } from './decisions.js';
 
-export class GeneralWay {
+export class SlowPath {
   /** What is done that no request asks for. */
-  readonly upkeep: PartitionUpkeep;
+  readonly upkeep: PartitionMaintenance;
   readonly flushes: PartitionFlush;
-  private readonly parts: PartitionServiceParts;
+  private readonly deps: PartitionServiceDeps;
   private readonly service: Serving;
   private readonly admission: Admission;
   private readonly uploads: LargeWrites;
@@ -34,14 +34,14 @@ export class GeneralWay {
   /** Numbers of segments that were rebuilt for a request. */
   private readonly fetched = new WeakMap<PendingRequest, readonly number[]>();
 
-  constructor(parts: PartitionServiceParts, service: Serving) {
-    const { position, primary, repacking, decisions, rebuilder, scheduler, logger, clock, largestWriteBytes } = parts;
-    this.parts = parts;
+  constructor(deps: PartitionServiceDeps, service: Serving) {
+    const { position, primary, repacking, decisions, rebuilder, scheduler, logger, clock, largestWriteBytes } = deps;
+    this.deps = deps;
     this.service = service;
-    this.flushes = new PartitionFlush(parts, service);
-    this.scripts = new PartitionScripts(parts, service, this);
-    const attemptLater = (pending: PendingRequest): void => scheduler.nextTurn(() => this.attempt(pending));
-    const sizes = parts.pieceSizes ?? PIECE_SIZES;
+    this.flushes = new PartitionFlush(deps, service);
+    this.scripts = new PartitionScripts(deps, service, this);
+    const attemptLater = (pending: PendingRequest): void => scheduler.nextIteration(() => this.attempt(pending));
+    const sizes = deps.pieceSizes ?? PIECE_SIZES;
     this.checks = new CollectionChecks(primary, attemptLater);
     this.oldValues = new OldValues(primary, sizes, attemptLater);
     this.uploads = new LargeWrites({
@@ -50,20 +50,20 @@ export class GeneralWay {
       change: (work) => service.change(work),
       goOn: (pending) => this.attempt(pending),
     });
-    this.upkeep = new PartitionUpkeep({
+    this.upkeep = new PartitionMaintenance({
       ...{ position, primary, repacking, rebuilder, scheduler, logger, clock },
-      packValue: (key, value) => parts.packValue(key, value),
-      onMadeRoom: (movedBytes, evictions) => parts.onMadeRoom(movedBytes, evictions),
+      packValue: (key, value) => deps.packValue(key, value),
+      onMemoryFreed: (movedBytes, evictions) => deps.onMemoryFreed(movedBytes, evictions),
       hasEnded: () => service.hasEnded,
       isDraining: () => service.isDraining,
       change: (work) => service.change(work),
-      onChanged: () => parts.onChanged(),
+      onChanged: () => deps.onChanged(),
     });
     this.admission = new Admission({
       primary,
       largestWriteBytes,
-      onRefused: () => parts.onRefused(),
-      onWaiting: () => parts.onChanged(),
+      onRefused: () => deps.onRefused(),
+      onWaiting: () => deps.onChanged(),
     });
   }
 
@@ -83,19 +83,18 @@ export class GeneralWay {
   }
 
   attempt(pending: PendingRequest, hasFetched = false): void {
-    const { primary, decisions, clock } = this.parts;
+    const { primary, decisions, clock } = this.deps;
     if (pending.settled) return;
-    if (this.service.hasEnded) return this.parts.giveBack(pending);
+    if (this.service.hasEnded) return this.deps.giveBack(pending);
     const request = this.scripts.withKeysNeeded(pending);
     // What has expired is removed before a scan.
     const mayChange = isWrite(request) || request.type === 'scan';
     // A new primary serves no reads either before it has committed what it inherited.
     const needsDisk = isWrite(request) || !primary.serving;
-    const refusal = needsDisk && !this.service.isDraining ? this.parts.diskTrouble?.() : undefined;
+    const refusal = needsDisk && !this.service.isDraining ? this.deps.diskTrouble?.() : undefined;
     if (refusal !== undefined) return pending.failed(refusal);
     const isHeldUp =
-      isWrite(request) &&
-      (primary.isFull || this.parts.shortage() !== undefined || this.parts.isDiskStuck?.() === true);
+      isWrite(request) && (primary.isFull || this.deps.shortage() !== undefined || this.deps.isDiskStuck?.() === true);
     if (!primary.serving || isHeldUp || (mayChange && this.service.isDraining)) return this.waitToAttempt(pending);
     switch (request.type) {
       case 'scan':
@@ -110,8 +109,8 @@ export class GeneralWay {
   }
 
   private decide(pending: PendingRequest, request: KeyedRequest): void {
-    const { primary, decisions, clock } = this.parts;
-    primary.store.cap.knowsCollections ||= this.parts.knowsCollections();
+    const { primary, decisions, clock } = this.deps;
+    primary.store.cap.knowsCollections ||= this.deps.knowsCollections();
     const check = this.checks.of(pending, request);
     if (check === 'under way') return;
     const needed = decisions.segmentsNeeded(request, check !== 'none');
@@ -136,14 +135,14 @@ export class GeneralWay {
       store.entry.prepared = old;
       const { result, index } = this.service.change(() => {
         store.tick(nowMs, 0);
-        if (large === undefined || run === undefined) return decisions.write(this.parts.pack(request));
+        if (large === undefined || run === undefined) return decisions.write(this.deps.pack(request));
         return this.uploads.finish(pending, large, run);
       }, request.type === 'transaction');
       store.entry.prepared = undefined;
       const answer = whole === undefined ? result : this.uploads.answerTo(pending, request, whole, result);
-      if (answer === undefined) return this.parts.scheduler.nextTurn(() => this.attempt(pending));
+      if (answer === undefined) return this.deps.scheduler.nextIteration(() => this.attempt(pending));
       this.noteWrite(request, answer, nowMs);
-      if (index > 0) pending.exposed = true;
+      if (index > 0) pending.mayHaveApplied = true;
       this.service.respond(pending, answer, Math.max(index, this.newestOf(request)), index > 0);
       if (index > 0) pending.onPlaced();
       return;
@@ -159,7 +158,7 @@ export class GeneralWay {
 
   /** Index of the newest change that an answer to the request has looked at and that is not committed; 0: there is none. */
   newestOf(request: KeyedRequest): number {
-    const { primary } = this.parts;
+    const { primary } = this.deps;
     const newest = ({ key }: { readonly key: Uint8Array }): number =>
       primary.uncommittedIndexOf(primary.store.partition.keyTag(key));
     if (request.type !== 'transaction') return newest(request);
@@ -168,7 +167,7 @@ export class GeneralWay {
 
   /** @param hasFetched what the page needs was fetched once: now it may be a short one. */
   private scan(pending: PendingRequest, request: ScanRequest, hasFetched = false): void {
-    const { primary, decisions, clock } = this.parts;
+    const { primary, decisions, clock } = this.deps;
     this.upkeep.step(); // what is over and left out must be gone for a later primary as well (I2)
     try {
       const needed = decisions.segmentsNeeded(hasFetched ? { ...request, limit: 1 } : request);
@@ -187,10 +186,10 @@ export class GeneralWay {
       nowMs,
       sinceOf(pending),
       pending.timeoutMs,
-      this.parts.scheduler.nowMs(),
+      this.deps.scheduler.nowMs(),
     );
     if (verdict instanceof DcacheError) pending.failed(verdict);
-    else if (verdict !== 'now') this.waitForRoom(pending, verdict);
+    else if (verdict !== 'now') this.waitForSpace(pending, verdict);
     return verdict === 'now';
   }
 
@@ -199,10 +198,10 @@ export class GeneralWay {
   }
 
   /** A write that would cost so much. */
-  private waitForRoom(pending: PendingRequest, cost: WriteCost): void {
+  private waitForSpace(pending: PendingRequest, cost: WriteCost): void {
     this.service.wait(pending, () => {
-      const waitsOn = this.admission.waitsOn(cost, sinceOf(pending), pending.timeoutMs, this.parts.scheduler.nowMs());
-      if (waitsOn && this.parts.primary.serving && !this.service.hasEnded) this.waitForRoom(pending, cost);
+      const waitsOn = this.admission.waitsOn(cost, sinceOf(pending), pending.timeoutMs, this.deps.scheduler.nowMs());
+      if (waitsOn && this.deps.primary.serving && !this.service.hasEnded) this.waitForSpace(pending, cost);
       else this.attempt(pending);
     });
   }
@@ -213,10 +212,10 @@ export class GeneralWay {
 
   noteWrite(request: KeyWrite, reply: KvReply, nowMs: number): void {
     // From here on its keys wait together, those that a script has built as well (I30 d).
-    if (request.type === 'transaction') this.parts.holds?.recallsFor(request);
+    if (request.type === 'transaction') this.deps.holds?.recallsFor(request);
     if (!this.service.news.watch.wantsEvents) return;
-    const { lastIndex, commitIndex } = this.parts.primary;
-    this.service.news.onWrite(request, reply, nowMs - this.parts.primary.store.clockOffsetMs);
+    const { lastIndex, commitIndex } = this.deps.primary;
+    this.service.news.onWrite(request, reply, nowMs - this.deps.primary.store.clockOffsetMs);
     this.service.news.onLogged(lastIndex);
     this.service.news.onCommitted(commitIndex);
   }

@@ -17,7 +17,7 @@ import type { Scheduler } from '../../runtime/scheduler.js';
 import type { LedPartition } from '../replica.js';
 import type { PartitionClock } from '../../../store/log-clock.js';
 
-export interface LargeWritesParts {
+export interface LargeWritesDeps {
   readonly primary: Pick<LedPartition, 'store'>;
   readonly decisions: { finish(request: ValueWrite, run: FragmentRun): WriteReply };
   readonly scheduler: Scheduler;
@@ -69,19 +69,19 @@ class ChangedValue {
 }
 
 export class LargeWrites {
-  private readonly parts: LargeWritesParts;
+  private readonly deps: LargeWritesDeps;
   private readonly runs = new Map<PendingRequest, FragmentRun>();
   /** What changes of a part amount to. */
   private readonly sets = new WeakMap<PendingRequest, SetRequest>();
   private readonly changes = new Map<PendingRequest, ChangedValue>();
 
-  constructor(parts: LargeWritesParts) {
-    this.parts = parts;
+  constructor(deps: LargeWritesDeps) {
+    this.deps = deps;
   }
 
   /** Whether the request is a set of a large value: the others here are only asked about those. */
   isLarge(request: KvRequest): request is SetRequest {
-    return request.type === 'set' && request.value.length > this.parts.sizes.largeValueBytes;
+    return request.type === 'set' && request.value.length > this.deps.sizes.largeValueBytes;
   }
 
   /**
@@ -92,9 +92,9 @@ export class LargeWrites {
     if (request.type !== 'append' && request.type !== 'overwrite') return undefined;
     const known = this.sets.get(pending);
     if (known !== undefined) return known;
-    const { store } = this.parts.primary;
+    const { store } = this.deps.primary;
     const isLarge = store.lookUp(request.key, nowMs) === 'hit' && !store.entry.isHash;
-    if (!isLarge || store.entry.valueBytes <= this.parts.sizes.largeValueBytes) return undefined;
+    if (!isLarge || store.entry.valueBytes <= this.deps.sizes.largeValueBytes) return undefined;
     const { valueBytes, version } = store.entry;
     const offset = request.type === 'append' ? valueBytes : request.offset;
     const end = offset + request.value.length;
@@ -135,10 +135,10 @@ export class LargeWrites {
 
   /** Writes the next piece, and has the request taken up again in a later turn; or fails it. The partition serves and takes writes. */
   goOn(pending: PendingRequest, { value }: SetRequest): void {
-    const { parts } = this;
+    const { deps } = this;
     try {
-      parts.change(() => this.addPiece(pending, value));
-      parts.scheduler.nextTurn(() => parts.goOn(pending));
+      deps.change(() => this.addPiece(pending, value));
+      deps.scheduler.nextIteration(() => deps.goOn(pending));
     } catch (error) {
       if (!(error instanceof DcacheError)) throw error;
       this.drop(pending);
@@ -155,7 +155,7 @@ export class LargeWrites {
   /** Inside of a change: decides the set. */
   finish(pending: PendingRequest, request: SetRequest, run: FragmentRun): WriteReply {
     this.runs.delete(pending);
-    return this.parts.decisions.finish(request, run);
+    return this.deps.decisions.finish(request, run);
   }
 
   /** Drops what has been written for requests that have been given up. The partition serves. */
@@ -170,15 +170,15 @@ export class LargeWrites {
   }
 
   private addPiece(pending: PendingRequest, value: Uint8Array): void {
-    const { store } = this.parts.primary;
+    const { store } = this.deps.primary;
     const { request } = pending;
     let run = this.runs.get(pending);
     if (run === undefined && 'key' in request) {
-      run = store.beginRun(request.key, value.length, this.parts.clock.timeMs());
+      run = store.beginRun(request.key, value.length, this.deps.clock.timeMs());
       this.runs.set(pending, run);
     }
     if (run === undefined) return;
-    const end = Math.min(run.valueBytes + this.parts.sizes.pieceBytes, value.length);
+    const end = Math.min(run.valueBytes + this.deps.sizes.pieceBytes, value.length);
     if (this.changes.get(pending)?.fillTo(end) === true) this.changes.delete(pending);
     store.addToRun(run, value.subarray(run.valueBytes, end));
   }
@@ -188,6 +188,6 @@ export class LargeWrites {
     this.runs.delete(pending);
     this.changes.get(pending)?.letGo();
     this.changes.delete(pending);
-    if (run !== undefined) this.parts.change(() => this.parts.primary.store.dropRun(run));
+    if (run !== undefined) this.deps.change(() => this.deps.primary.store.dropRun(run));
   }
 }

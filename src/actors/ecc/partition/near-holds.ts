@@ -8,12 +8,18 @@ import { LIMITS } from '../../../base/limits.js';
 import { PROMISE_MS } from '../../../service/near/messages.js';
 import type { KvRequest } from '../../../store/requests.js';
 import type { KeptCopies } from '../../../store/watch/key-news.js';
-import { ALL_KEYS, NO_RECALLS, OpenRecalls, type Recall, type Recalled } from '../../../store/watch/recalls.js';
+import {
+  ALL_KEYS,
+  NO_INVALIDATIONS,
+  PendingInvalidations,
+  type Invalidation,
+  type InvalidatedKeys,
+} from '../../../store/watch/recalls.js';
 import type { Scheduler } from '../../runtime/scheduler.js';
 
 export interface Holder {
   /** Tells him to let go. What it returns ends with his answer, or at `untilMs`; undefined if that is over. */
-  recall(partition: number, tag: Recalled, untilMs: number): Recall | undefined;
+  recall(partition: number, tag: InvalidatedKeys, untilMs: number): Invalidation | undefined;
 }
 
 /** What the partitions of a node share. */
@@ -24,7 +30,7 @@ export interface NearRules {
   pairsLeft: number;
 }
 
-export interface NearHoldsParts {
+export interface NearHoldsDeps {
   readonly partition: number;
   readonly rules: NearRules;
   readonly scheduler: Scheduler;
@@ -47,18 +53,18 @@ const TOUCHES = 256;
 
 export class NearHolds implements KeptCopies {
   readonly partition: number;
-  readonly recalls: OpenRecalls;
-  private readonly parts: NearHoldsParts;
+  readonly recalls: PendingInvalidations;
+  private readonly deps: NearHoldsDeps;
   private readonly holds = new Map<Holder, Hold>();
   /** No list is empty. */
   private readonly byTag = new Map<number, Hold[]>();
   private untouched: Iterator<number, undefined> | undefined;
   private isProgressDue = false;
 
-  constructor(parts: NearHoldsParts) {
-    this.parts = parts;
-    this.partition = parts.partition;
-    this.recalls = new OpenRecalls(() => this.goOnSoon());
+  constructor(deps: NearHoldsDeps) {
+    this.deps = deps;
+    this.partition = deps.partition;
+    this.recalls = new PendingInvalidations(() => this.goOnSoon());
   }
 
   /** Nobody answers from a copy, and nobody is waited for. */
@@ -68,7 +74,7 @@ export class NearHolds implements KeptCopies {
 
   /** Of a key whose committed value he is given in this step. Returns for how long, as `renew` does. */
   promise(holder: Holder, tag: number): number {
-    const { rules } = this.parts;
+    const { rules } = this.deps;
     const others = this.byTag.get(tag);
     if (rules.pairsLeft <= 0 || (others?.length ?? 0) >= LIMITS.maxHoldersOfKey) return 0;
     const hold = this.holds.get(holder) ?? { holder, tags: new Set(), untilMs: 0 };
@@ -89,7 +95,7 @@ export class NearHolds implements KeptCopies {
   }
 
   /** He has no copy any more. */
-  forget(holder: Holder, tag: Recalled): void {
+  forget(holder: Holder, tag: InvalidatedKeys): void {
     const hold = this.holds.get(holder);
     if (hold === undefined) return;
     for (const each of tag === ALL_KEYS ? hold.tags : [tag]) this.drop(hold, each);
@@ -97,9 +103,9 @@ export class NearHolds implements KeptCopies {
   }
 
   /** Those whose time is over are told as well: a renewal would make their copies good again. */
-  onChanged(key: Uint8Array | undefined, others = NO_RECALLS): void {
+  onChanged(key: Uint8Array | undefined, others = NO_INVALIDATIONS): void {
     if (this.holds.size === 0 && others.length === 0) return;
-    const tag = key === undefined ? ALL_KEYS : this.parts.tagOf(key);
+    const tag = key === undefined ? ALL_KEYS : this.deps.tagOf(key);
     for (const recall of others) this.recalls.add(tag, recall);
     const holds = tag === ALL_KEYS ? this.holds.values() : this.byTag.get(tag);
     if (holds !== undefined) for (const hold of [...holds]) this.recallFrom(hold, tag);
@@ -109,21 +115,21 @@ export class NearHolds implements KeptCopies {
     this.onChanged(undefined);
   }
 
-  recallsOf(keys: readonly { readonly key: Uint8Array }[]): readonly Recall[] {
-    return this.recalls.isEmpty ? NO_RECALLS : this.recalls.of(keys.map(({ key }) => this.parts.tagOf(key)));
+  recallsOf(keys: readonly { readonly key: Uint8Array }[]): readonly Invalidation[] {
+    return this.recalls.isEmpty ? NO_INVALIDATIONS : this.recalls.of(keys.map(({ key }) => this.deps.tagOf(key)));
   }
 
   /** What the answer waits for. To be asked in the step in which the request is decided. */
-  recallsFor(request: KvRequest): readonly Recall[] {
-    if (this.recalls.isEmpty) return NO_RECALLS;
+  recallsFor(request: KvRequest): readonly Invalidation[] {
+    if (this.recalls.isEmpty) return NO_INVALIDATIONS;
     if (request.type === 'transaction') return this.recallsOf([request, ...request.unchanged, ...request.requests]);
     return 'key' in request ? this.recallsOf([request]) : this.recalls.all;
   }
 
   /** @param touch marks a key as read: those that are read most are never asked for. Undefined: nothing is evicted by that */
   upkeep(touch: ((tag: number) => void) | undefined): void {
-    const nowMs = this.parts.scheduler.nowMs();
-    if (this.parts.rules.pairsLeft <= 0) {
+    const nowMs = this.deps.scheduler.nowMs();
+    if (this.deps.rules.pairsLeft <= 0) {
       for (const hold of this.holds.values()) if (hold.untilMs < nowMs) this.recallFrom(hold, ALL_KEYS);
     }
     if (touch === undefined) return void (this.untouched = undefined);
@@ -136,13 +142,13 @@ export class NearHolds implements KeptCopies {
   }
 
   private extend(hold: Hold): number {
-    const { rules, scheduler, sureForMs } = this.parts;
+    const { rules, scheduler, sureForMs } = this.deps;
     const forMs = Math.min(PROMISE_MS, Math.floor(sureForMs() / rules.drift));
     hold.untilMs = Math.max(hold.untilMs, scheduler.nowMs() + forMs * rules.drift);
     return forMs;
   }
 
-  private recallFrom({ holder, untilMs }: Hold, tag: Recalled): void {
+  private recallFrom({ holder, untilMs }: Hold, tag: InvalidatedKeys): void {
     this.forget(holder, tag);
     const recall = holder.recall(this.partition, tag, untilMs);
     if (recall !== undefined) this.recalls.add(tag, recall);
@@ -150,7 +156,7 @@ export class NearHolds implements KeptCopies {
 
   private drop(hold: Hold, tag: number): void {
     if (!hold.tags.delete(tag)) return;
-    this.parts.rules.pairsLeft++;
+    this.deps.rules.pairsLeft++;
     const holds = this.byTag.get(tag) ?? [];
     if (holds.length > 1) holds.splice(holds.indexOf(hold), 1);
     else this.byTag.delete(tag);
@@ -159,9 +165,9 @@ export class NearHolds implements KeptCopies {
   private goOnSoon(): void {
     if (this.isProgressDue) return;
     this.isProgressDue = true;
-    this.parts.scheduler.soon(() => {
+    this.deps.scheduler.soon(() => {
       this.isProgressDue = false;
-      this.parts.onRecalled();
+      this.deps.onRecalled();
     });
   }
 }

@@ -3,7 +3,7 @@ import { ALL_DATABASES } from '../../../store/databases.js';
 import { FIRST_TAG } from '../../../store/hash-index.js';
 import { removeKeys } from '../../../store/remove-keys.js';
 import type { PendingRequest } from '../../data/pending-request.js';
-import type { PartitionServiceParts, Serving } from './partition-parts.js';
+import type { PartitionServiceDeps, Serving } from './partition-parts.js';
 import type { LedPartition } from '../replica.js';
 
 /** Keys that a flush removes in one entry, where other members do not know a flush, or other databases have keys that stay. */
@@ -12,43 +12,44 @@ const FLUSH_KEYS = 256;
 const FLUSH_CLEANING_BYTES = 256 * 1024;
 
 export class PartitionFlush {
-  private readonly parts: PartitionServiceParts;
+  private readonly deps: PartitionServiceDeps;
   private readonly service: Serving;
   /** Those that have removed something and go on. */
   private begun: PendingRequest[] = [];
 
-  constructor(parts: PartitionServiceParts, service: Serving) {
-    this.parts = parts;
+  constructor(deps: PartitionServiceDeps, service: Serving) {
+    this.deps = deps;
     this.service = service;
   }
 
-  get isUnderWay(): boolean {
+  get isInProgress(): boolean {
     this.begun = this.begun.filter(({ settled }) => !settled);
     return this.begun.length > 0;
   }
 
   flush(pending: PendingRequest): void {
-    const { primary, decisions } = this.parts;
+    const { primary, decisions } = this.deps;
     if (pending.settled) return;
     if (this.service.hasEnded) return this.service.giveUp(pending);
     if (!primary.serving || primary.isFull || this.service.isDraining)
       return this.service.wait(pending, () => this.flush(pending));
-    if (!this.parts.endsKeysAtOnce() || othersStay(primary, pending)) return this.flushFrom(pending, FIRST_TAG, 0, 0);
+    if (!this.deps.deletesKeysAtomically() || othersStay(primary, pending))
+      return this.flushFrom(pending, FIRST_TAG, 0, 0);
     decisions.forgetMisses();
     const { removed, index } = primary.endAllKeys();
     this.service.news.onAllChanged();
-    this.parts.onChanged();
-    pending.exposed = true;
+    this.deps.onChanged();
+    pending.mayHaveApplied = true;
     this.service.respond(pending, { type: 'flush', removed }, index, true);
   }
 
   /** Removes the keys from `fromTag` on, a chunk a turn. `removed` are gone by the entries up to `index`. */
   private flushFrom(pending: PendingRequest, fromTag: number, removed: number, index: number): void {
-    const { primary, decisions, clock, slices } = this.parts;
+    const { primary, decisions, clock, slices } = this.deps;
     if (pending.settled) return;
     if (this.service.hasEnded) return this.service.giveUp(pending);
     const goOn = (tag: number, total: number, last: number) => (): void => this.flushFrom(pending, tag, total, last);
-    const isHeldUp = primary.isFull || (this.service.isDraining && !pending.exposed);
+    const isHeldUp = primary.isFull || (this.service.isDraining && !pending.mayHaveApplied);
     if (!primary.serving || isHeldUp) return this.service.wait(pending, goOn(fromTag, removed, index));
     const { store } = primary;
     decisions.forgetMisses();
@@ -57,8 +58,8 @@ export class PartitionFlush {
       store.tick(clock.timeMs(), FLUSH_CLEANING_BYTES);
       return step;
     });
-    if (last > 0 && !pending.exposed) {
-      pending.exposed = true;
+    if (last > 0 && !pending.mayHaveApplied) {
+      pending.mayHaveApplied = true;
       this.begun.push(pending);
     }
     const total = removed + result.removed;

@@ -4,7 +4,7 @@ import type { Logger } from '../../../base/log.js';
 import type { Repacking } from '../../../store/repacking.js';
 import type { KeyWrite, KvReply } from '../../../store/requests.js';
 import type { ScriptEngine } from '../../../store/scripts.js';
-import type { KeyNews } from '../../../store/watch/key-news.js';
+import type { KeyEventBuffer } from '../../../store/watch/key-news.js';
 import type { KeyWatch } from '../../../store/watch/key-watch.js';
 import type { PendingRequest } from '../../data/pending-request.js';
 import type { PieceSizes } from '../../data/piece-sizes.js';
@@ -17,7 +17,7 @@ import type { LedPartition } from '../replica.js';
 import type { Decisions } from './decisions.js';
 import type { PartitionClock } from '../../../store/log-clock.js';
 
-export interface PartitionServiceParts {
+export interface PartitionServiceDeps {
   readonly position: number;
   readonly primary: LedPartition;
   readonly decisions: Decisions;
@@ -35,7 +35,7 @@ export interface PartitionServiceParts {
   readonly scheduler: Scheduler;
   readonly slices: Slices;
   /** Whether all members know the entry that ends all keys. */
-  endsKeysAtOnce(): boolean;
+  deletesKeysAtomically(): boolean;
   /** Whether they know collections of any size. */
   knowsCollections(): boolean;
   /** How large values are cut; by LIMITS if left out. */
@@ -46,7 +46,7 @@ export interface PartitionServiceParts {
   /** The most that a write may ever cost at this node. */
   readonly largestWriteBytes: () => number;
   /** Cleaning has written `movedBytes` once more, `evictions` values have been ended to make room. */
-  onMadeRoom(movedBytes: number, evictions: number): void;
+  onMemoryFreed(movedBytes: number, evictions: number): void;
   /** A write was refused for want of memory. */
   onRefused(): void;
   /** Whether the next two may have something to say. */
@@ -69,7 +69,7 @@ export interface Serving {
   readonly hasEnded: boolean;
   /** No change begins, since the partition is about to be handed over. */
   readonly isDraining: boolean;
-  readonly news: KeyNews;
+  readonly news: KeyEventBuffer;
   /** As `LedPartition.change`; whoever listens hears of it, and it is sent. */
   change<Result>(work: () => Result, isOneStep?: boolean): { readonly result: Result; readonly index: number };
   /** @param index everything that the reply rests on is committed with it. @param hasCommand the request has put something into the log itself */

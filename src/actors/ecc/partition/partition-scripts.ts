@@ -15,7 +15,7 @@ import {
 } from '../../../store/scripts.js';
 import { LongScripts, tooManyChanges } from '../../data/long-scripts.js';
 import type { PendingRequest } from '../../data/pending-request.js';
-import type { PartitionServiceParts, Serving } from './partition-parts.js';
+import type { PartitionServiceDeps, Serving } from './partition-parts.js';
 import type { KeyedRequest } from './decisions.js';
 
 /** What scripts have in common with other requests (general-way.ts). */
@@ -35,18 +35,18 @@ type ScriptedWrite = Extract<KeyWrite, { readonly type: 'transaction' }>;
 const PARTS_BEFORE_WHOLE = 8;
 
 export class PartitionScripts {
-  private readonly parts: PartitionServiceParts;
+  private readonly deps: PartitionServiceDeps;
   private readonly service: Serving;
   private readonly way: Way;
   private readonly long: LongScripts;
   /** What scripts have needed that was not at hand. */
   private readonly keysNeeded = new WeakMap<PendingRequest, readonly KeyRequest[]>();
 
-  constructor(parts: PartitionServiceParts, service: Serving, way: Way) {
-    this.parts = parts;
+  constructor(deps: PartitionServiceDeps, service: Serving, way: Way) {
+    this.deps = deps;
     this.service = service;
     this.way = way;
-    this.long = new LongScripts(parts.scheduler, () => service.onProgress());
+    this.long = new LongScripts(deps.scheduler, () => service.onProgress());
   }
 
   /** Nothing of one that runs has happened. */
@@ -73,7 +73,7 @@ export class PartitionScripts {
   }
 
   run(pending: PendingRequest, request: ScriptedTransaction, nowMs: number): void {
-    const { decisions, scripts } = this.parts;
+    const { decisions, scripts } = this.deps;
     if (scripts === undefined) return pending.failed(noScripts());
     if (this.long.holdsUp(request)) return this.way.waitToAttempt(pending);
     const lost = (this.keysNeeded.get(pending) ?? []).filter((part) => decisions.isAboutLost(part));
@@ -85,7 +85,7 @@ export class PartitionScripts {
       return decisions.read(part, nowMs);
     };
     const isLong = isLongScript(request);
-    const { clockOffsetMs } = this.parts.primary.store;
+    const { clockOffsetMs } = this.deps.primary.store;
     const wallMs = nowMs - clockOffsetMs;
     let answer: (ScriptAnswer & Partial<ReturnType<LongScript['effects']>>) | undefined;
     try {
@@ -94,7 +94,7 @@ export class PartitionScripts {
           scripts.beginLong(request, read, wallMs, isHere),
         );
       else {
-        scripts.begin(read, wallMs, isHere, this.parts.knowsCollections());
+        scripts.begin(read, wallMs, isHere, this.deps.knowsCollections());
         answer = scripts.run(request.script, request.requests);
       }
     } catch (error) {
@@ -102,8 +102,8 @@ export class PartitionScripts {
       return this.fetchPart(pending, error.part);
     }
     if (answer === undefined) return this.way.waitToAttempt(pending);
-    const { told, events = [], isStopped, mayUseReserve } = answer;
-    const done: KvReply = { type: 'transaction', replies: [], told };
+    const { encodedReply, events = [], isStopped, mayUseReserve } = answer;
+    const done: KvReply = { type: 'transaction', replies: [], encodedReply };
     if (isStopped) return pending.done(done);
     const { unchanged = scripts.seen, requests = scripts.changes() } = answer;
     const refusal = isLong ? tooManyChanges(requests.length) : undefined;
@@ -114,27 +114,27 @@ export class PartitionScripts {
     if (missing !== undefined) return this.fetchPart(pending, missing);
     const effects = { type: 'transaction', key: request.key, unchanged, requests, events } as const;
     const write = mayUseReserve ? { ...effects, mayUseReserve } : effects;
-    this.carryOutScript(pending, write, done, nowMs);
+    this.executeScript(pending, write, done, nowMs);
   }
 
   /** @param write what it has done @param done what it is answered then */
-  private carryOutScript(pending: PendingRequest, write: ScriptedWrite, done: KvReply, nowMs: number): void {
-    const { primary, decisions, scheduler } = this.parts;
+  private executeScript(pending: PendingRequest, write: ScriptedWrite, done: KvReply, nowMs: number): void {
+    const { primary, decisions, scheduler } = this.deps;
     if (!this.way.admits(pending, write, nowMs)) return;
     const { table } = primary.store.partition;
     const liveBytesBefore = table.liveBytes;
     const { result, index } = this.service.change(() => {
       primary.store.tick(nowMs, 0);
-      return decisions.write(this.parts.pack(write));
+      return decisions.write(this.deps.pack(write));
     }, true);
     if (write.mayUseReserve === true) this.way.onConsumerWrite(table.liveBytes - liveBytesBefore);
     if (result.type === 'transaction' && result.replies === null) {
       // One of its keys had to go, to make room or since its time was over.
-      return scheduler.nextTurn(() => this.way.attempt(pending));
+      return scheduler.nextIteration(() => this.way.attempt(pending));
     }
-    if (index > 0) pending.exposed = true;
+    if (index > 0) pending.mayHaveApplied = true;
     // A long one does not name all that it has looked at.
-    if (isLongScript(pending.request)) this.parts.holds?.recalls.spreadToAll();
+    if (isLongScript(pending.request)) this.deps.holds?.recalls.spreadToAll();
     this.way.noteWrite(write, result, nowMs);
     const answer = result.type === 'transaction' ? done : result;
     const lookedAt = index > 0 ? index : isLongScript(pending.request) ? primary.lastIndex : this.way.newestOf(write);

@@ -16,16 +16,16 @@ import type { ByteSlab } from '../../../base/bytes.js';
 import { asDcacheError, DcacheError } from '../../../base/errors.js';
 import { storedExpiry } from '../../../store/commands/write-options.js';
 import { releaseReply, type GetReply, type GetRequest, type KeyWrite, type KvReply } from '../../../store/requests.js';
-import { KeyNews } from '../../../store/watch/key-news.js';
+import { KeyEventBuffer } from '../../../store/watch/key-news.js';
 import { KeyWatch } from '../../../store/watch/key-watch.js';
-import { areOver, NO_RECALLS, type Recall } from '../../../store/watch/recalls.js';
+import { areOver, NO_INVALIDATIONS, type Invalidation } from '../../../store/watch/recalls.js';
 import { SMALL_SET_BYTES } from '../../../store/write-cost.js';
 import type { PendingRequest } from '../../data/pending-request.js';
 import { PIECE_SIZES } from '../../data/piece-sizes.js';
-import { GeneralWay } from './general-way.js';
+import { SlowPath } from './general-way.js';
 import type { Holdable } from './near-holds.js';
-import type { PartitionServiceParts, Serving } from './partition-parts.js';
-import type { PartitionUpkeep } from './partition-upkeep.js';
+import type { PartitionServiceDeps, Serving } from './partition-parts.js';
+import type { PartitionMaintenance } from './partition-upkeep.js';
 import type { LedPartition } from '../replica.js';
 
 type SetRequest = Extract<KeyWrite, { readonly type: 'set' }>;
@@ -38,33 +38,33 @@ interface Waiting {
 /** A read of a near cache, until its key can be read at once. */
 interface PutOff {
   readonly index: number;
-  readonly recalls: readonly Recall[];
+  readonly recalls: readonly Invalidation[];
   readonly then: () => void;
 }
 
 export class PartitionService implements Serving {
   readonly primary: LedPartition;
-  readonly news: KeyNews;
+  readonly news: KeyEventBuffer;
   /** What is done that no request asks for. */
-  readonly upkeep: PartitionUpkeep;
+  readonly upkeep: PartitionMaintenance;
   /** Taken in so far. Only read by others, as the next two. */
   requests = 0;
   isDraining = false;
   hasEnded = false;
-  private readonly parts: PartitionServiceParts;
-  private readonly general: GeneralWay;
+  private readonly deps: PartitionServiceDeps;
+  private readonly general: SlowPath;
   /** Those that are decided and wait for a commit: by the index that they rest on, equal ones in the order in which they came. */
   private decided: PendingRequest[] = [];
   private waiting: Waiting[] = [];
   private readonly nearReads: PutOff[] = [];
 
-  constructor(parts: PartitionServiceParts) {
-    this.parts = parts;
-    this.primary = parts.primary;
-    this.news = new KeyNews(parts.watch ?? new KeyWatch(), parts.holds);
+  constructor(deps: PartitionServiceDeps) {
+    this.deps = deps;
+    this.primary = deps.primary;
+    this.news = new KeyEventBuffer(deps.watch ?? new KeyWatch(), deps.holds);
     // Whoever waits here already has heard nothing of what the primary before has done (I24).
     this.news.onAllChanged();
-    this.general = new GeneralWay(parts, this);
+    this.general = new SlowPath(deps, this);
     this.upkeep = this.general.upkeep;
   }
 
@@ -78,13 +78,13 @@ export class PartitionService implements Serving {
    * waits for. Nothing happens between two lines here, so the lease may be looked at first.
    * @param slab for values, which the caller soon drops
    */
-  readAtOnce({ key, range, hash, notesMiss }: GetRequest, slab: ByteSlab): GetReply | undefined {
-    const { primary, lease, confirmation, clock } = this.parts;
+  tryFastGet({ key, range, hash, notesMiss }: GetRequest, slab: ByteSlab): GetReply | undefined {
+    const { primary, lease, confirmation, clock } = this.deps;
     const isPlain = (range ?? hash ?? notesMiss) === undefined && confirmation === undefined;
     if (!isPlain || this.hasEnded || !primary.serving || !lease.isHeld) return undefined;
     const { store } = primary;
     const tag = store.partition.keyTag(key);
-    if (this.parts.holds?.recalls.concern(tag) === true) return undefined;
+    if (this.deps.holds?.recalls.concern(tag) === true) return undefined;
     if (primary.uncommittedIndexOf(tag) > primary.commitIndex) return undefined;
     const found = store.glance(key);
     if (found === 'unsure') return undefined;
@@ -103,40 +103,40 @@ export class PartitionService implements Serving {
   execute(pending: PendingRequest): void {
     const { request } = pending;
     this.requests++;
-    if (request.type !== 'set' || !this.writeAtOnce(pending, request)) this.general.execute(pending);
+    if (request.type !== 'set' || !this.tryFastSet(pending, request)) this.general.execute(pending);
   }
 
   /**
    * A set of a small value without conditions, that none but near caches listen to and nothing holds up: one look-up, one check of memory, one record. False: it is no
    * such set, and nothing has happened. Log and segments get the bytes that the general way would write.
    */
-  private writeAtOnce(pending: PendingRequest, request: SetRequest): boolean {
-    const { primary, parts } = this;
+  private tryFastSet(pending: PendingRequest, request: SetRequest): boolean {
+    const { primary, deps } = this;
     const { key, value, lifetime } = request;
     const hasOwnEnd = lifetime.type === 'forever' || lifetime.type === 'ttl';
-    const isSmall = value.length <= (parts.pieceSizes ?? PIECE_SIZES).largeValueBytes;
+    const isSmall = value.length <= (deps.pieceSizes ?? PIECE_SIZES).largeValueBytes;
     if (request.condition.type !== 'always' || request.returnOld || !hasOwnEnd || !isSmall) return false;
-    if (pending.settled || this.hasEnded || this.isDraining || parts.isHindered()) return false;
+    if (pending.settled || this.hasEnded || this.isDraining || deps.isHindered()) return false;
     const { isWanted } = this.news;
     if (!primary.serving || (isWanted && !this.news.watch.isEmpty)) return false;
     const { store, memory } = primary;
-    if (primary.isFull || !memory.hasRoomFor(SMALL_SET_BYTES + key.length + value.length)) return false;
-    const nowMs = parts.clock.timeMs();
-    if (!store.maySetAtOnce(key, value.length, nowMs)) return false;
-    const { value: stored, isPacked = false } = parts.pack(request) as SetRequest;
-    parts.decisions.misses.forget(key);
-    store.cap.knowsCollections ||= parts.knowsCollections();
+    if (primary.isFull || !memory.hasSpaceFor(SMALL_SET_BYTES + key.length + value.length)) return false;
+    const nowMs = deps.clock.timeMs();
+    if (!store.canSetFast(key, value.length, nowMs)) return false;
+    const { value: stored, isPacked = false } = deps.pack(request) as SetRequest;
+    deps.decisions.misses.forget(key);
+    store.cap.knowsCollections ||= deps.knowsCollections();
     if (isWanted) store.values.news = this.news;
     const { result: version, index } = primary.change(() => {
       const timeMs = store.advanceClock(nowMs);
       const expiresAtMs = lifetime.type === 'ttl' ? storedExpiry(timeMs + lifetime.ttlMs) : 0;
       const next = primary.nextVersion(store.entry.tag);
-      store.setAtOnce(key, stored, next, expiresAtMs, isPacked);
+      store.setFast(key, stored, next, expiresAtMs, isPacked);
       return next;
     });
-    parts.onChanged();
-    pending.exposed = true;
-    if (isWanted) pending.recalls = parts.holds?.recallsFor(request) ?? NO_RECALLS;
+    deps.onChanged();
+    pending.mayHaveApplied = true;
+    if (isWanted) pending.recalls = deps.holds?.recallsFor(request) ?? NO_INVALIDATIONS;
     this.answerFrom(pending, { type: 'set', applied: true, version, old: null }, index, true);
     pending.onPlaced();
     return true;
@@ -159,7 +159,7 @@ export class PartitionService implements Serving {
   }
 
   respond(pending: PendingRequest, reply: KvReply, index: number, hasCommand: boolean): void {
-    pending.recalls = this.parts.holds?.recallsFor(pending.request) ?? NO_RECALLS;
+    pending.recalls = this.deps.holds?.recallsFor(pending.request) ?? NO_INVALIDATIONS;
     this.answerFrom(pending, reply, index, hasCommand);
   }
 
@@ -184,7 +184,7 @@ export class PartitionService implements Serving {
    * @param isConfirmed the other members have said since that this node leads (read-confirmation.ts)
    */
   private answer(pending: PendingRequest, isConfirmed = false): void {
-    const { primary, lease } = this.parts;
+    const { primary, lease } = this.deps;
     const { decided: reply, recalls } = pending;
     if (reply === undefined) assert(false, 'what is answered has been decided');
     if (pending.settled) return releaseReply(reply);
@@ -194,10 +194,10 @@ export class PartitionService implements Serving {
     if (waitsForDisks) return this.answerLater(pending);
     const needsLease = !pending.hasCommand || primary.isAlone;
     if (!primary.serving || (needsLease && !lease.isHeld)) {
-      if (pending.exposed) this.answerLater(pending);
+      if (pending.mayHaveApplied) this.answerLater(pending);
       else this.decideAgain(pending, reply);
-    } else if (needsLease && !isConfirmed && this.parts.confirmation !== undefined) {
-      this.confirm(pending, reply, this.parts.confirmation);
+    } else if (needsLease && !isConfirmed && this.deps.confirmation !== undefined) {
+      this.confirm(pending, reply, this.deps.confirmation);
     } else pending.done(reply);
   }
 
@@ -215,11 +215,11 @@ export class PartitionService implements Serving {
   private confirm(
     pending: PendingRequest,
     reply: KvReply,
-    by: NonNullable<PartitionServiceParts['confirmation']>,
+    by: NonNullable<PartitionServiceDeps['confirmation']>,
   ): void {
     by.confirm((isConfirmed) => {
       if (isConfirmed && !this.hasEnded) this.answer(pending, true);
-      else if (pending.exposed && !this.hasEnded) this.answerLater(pending);
+      else if (pending.mayHaveApplied && !this.hasEnded) this.answerLater(pending);
       else this.decideAgain(pending, reply);
     });
   }
@@ -229,16 +229,16 @@ export class PartitionService implements Serving {
   change<Result>(work: () => Result, isOneStep = false): { readonly result: Result; readonly index: number } {
     const { primary } = this;
     const { store } = primary;
-    store.cap.knowsCollections ||= this.parts.knowsCollections();
+    store.cap.knowsCollections ||= this.deps.knowsCollections();
     store.values.news = this.news;
     const changed = primary.change(work, isOneStep);
     this.news.onLogged(changed.index);
-    if (changed.index > 0) this.parts.onChanged();
+    if (changed.index > 0) this.deps.onChanged();
     return changed;
   }
 
   rebuild(pending: PendingRequest, numbers: readonly number[], resume: () => void): void {
-    const { rebuilder, position } = this.parts;
+    const { rebuilder, position } = this.deps;
     rebuilder.rebuild(position, numbers).then(
       () => {
         if (!pending.settled) resume();
@@ -246,34 +246,34 @@ export class PartitionService implements Serving {
       (error: unknown) => {
         const { message } = asDcacheError(error);
         pending.failed(
-          pending.exposed ? new DcacheError('OUTCOME_UNKNOWN', message, { cause: error }) : asDcacheError(error),
+          pending.mayHaveApplied ? new DcacheError('OUTCOME_UNKNOWN', message, { cause: error }) : asDcacheError(error),
         );
       },
     );
   }
 
   wait(pending: PendingRequest, resume: () => void): void {
-    const shortage = pending.exposed ? undefined : this.parts.shortage();
+    const shortage = pending.mayHaveApplied ? undefined : this.deps.shortage();
     if (shortage !== undefined) pending.failed(shortage);
     else this.waiting.push({ pending, resume });
   }
 
   giveUp(pending: PendingRequest): void {
     const message = 'the primary of the key changed while the write was under way; it may or may not be done';
-    if (pending.exposed) pending.failed(new DcacheError('OUTCOME_UNKNOWN', message));
-    else this.parts.giveBack(pending);
+    if (pending.mayHaveApplied) pending.failed(new DcacheError('OUTCOME_UNKNOWN', message));
+    else this.deps.giveBack(pending);
   }
 
   // ------------------------------------------------------------------ near caches
 
   /** Whether near caches may be promised anything now. */
   get mayPromise(): boolean {
-    return this.parts.primary.serving && !this.isDraining && !this.hasEnded;
+    return this.deps.primary.serving && !this.isDraining && !this.hasEnded;
   }
 
-  /** Of a key for which `readAtOnce` has just had an answer. */
+  /** Of a key for which `tryFastGet` has just had an answer. */
   holdable(key: Uint8Array): Holdable | undefined {
-    const { primary, holds, clock } = this.parts;
+    const { primary, holds, clock } = this.deps;
     const { store } = primary;
     store.values.news = this.news;
     const endMs = store.glance(key) === 'hit' ? store.entry.expiresAtMs : 0;
@@ -283,10 +283,10 @@ export class PartitionService implements Serving {
 
   /** See DataPlane. */
   whenSettled(key: Uint8Array, then: () => void): boolean {
-    const { primary, holds, confirmation } = this.parts;
+    const { primary, holds, confirmation } = this.deps;
     if (!this.mayPromise || confirmation !== undefined) return false;
     const index = primary.uncommittedIndexOf(primary.store.partition.keyTag(key));
-    const recalls = holds?.recallsOf([{ key }]) ?? NO_RECALLS;
+    const recalls = holds?.recallsOf([{ key }]) ?? NO_INVALIDATIONS;
     if (index === 0 && areOver(recalls)) return false;
     this.nearReads.push({ index, recalls, then });
     return true;
@@ -304,7 +304,7 @@ export class PartitionService implements Serving {
   /** Begins no change any more, until `resume`. */
   drain(): void {
     this.isDraining = true;
-    this.parts.holds?.recallAll();
+    this.deps.holds?.recallAll();
   }
 
   /** The hand-over that it was drained for is over, or has been given up. */
@@ -318,8 +318,8 @@ export class PartitionService implements Serving {
   get isDrained(): boolean {
     const { primary } = this;
     const open = [...this.decided, ...this.waiting.map(({ pending }) => pending)];
-    const waits = open.some(({ exposed, settled }) => exposed && !settled);
-    return primary.commitIndex >= primary.lastIndex && !waits && !this.general.flushes.isUnderWay;
+    const waits = open.some(({ mayHaveApplied, settled }) => mayHaveApplied && !settled);
+    return primary.commitIndex >= primary.lastIndex && !waits && !this.general.flushes.isInProgress;
   }
 
   /** Lets go of what is kept for requests whose time has run out. To be called now and then. */
@@ -334,7 +334,7 @@ export class PartitionService implements Serving {
   /** This node is not the primary any more. */
   end(): void {
     this.hasEnded = true;
-    this.parts.holds?.recallAll();
+    this.deps.holds?.recallAll();
     this.general.end();
     for (const { then } of this.nearReads.splice(0)) then();
     const waiting = this.waiting.splice(0).map(({ pending }) => pending);

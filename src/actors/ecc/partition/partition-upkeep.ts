@@ -5,7 +5,7 @@
 import type { Scheduler } from '../../runtime/scheduler.js';
 import type { LedPartition } from '../replica.js';
 import { errorFields, type Logger } from '../../../base/log.js';
-import { packedAnew, type Repacking, storeAnew } from '../../../store/repacking.js';
+import { repacked, type Repacking, storeRepacked } from '../../../store/repacking.js';
 import type { ReliefTerms, WantedSegment } from '../../../store/reclaim/reclaim.js';
 import type { SegmentRebuilder } from '../ports.js';
 import { StripeCompaction } from './stripe-compaction.js';
@@ -21,12 +21,12 @@ const ASKED_MS = 50;
 const STANDING_NEWS_MS = 100;
 const FOR_MEMBERS: ReliefTerms = { isLastResort: true, isForMembers: true };
 
-export interface PartitionUpkeepParts extends Omit<UpkeepElsewhereParts, 'mayChange'> {
+export interface PartitionMaintenanceDeps extends Omit<RemoteMaintenanceDeps, 'mayChange'> {
   readonly repacking: Repacking;
   /** What is to be stored of the value of `key`; undefined: it stays as it is. */
   packValue(key: Uint8Array, value: Uint8Array): Uint8Array | undefined;
   /** Cleaning has written `movedBytes` once more, `evictions` values have been ended to make room. */
-  onMadeRoom(movedBytes: number, evictions: number): void;
+  onMemoryFreed(movedBytes: number, evictions: number): void;
   /** The partition is led here no more. */
   hasEnded(): boolean;
   /** It is being handed over: nothing is to be changed. */
@@ -37,111 +37,111 @@ export interface PartitionUpkeepParts extends Omit<UpkeepElsewhereParts, 'mayCha
   onChanged(): void;
 }
 
-export class PartitionUpkeep {
-  private readonly parts: PartitionUpkeepParts;
+export class PartitionMaintenance {
+  private readonly deps: PartitionMaintenanceDeps;
   private readonly elsewhere: UpkeepElsewhere;
   private readonly rest: ShrinkAtRest;
   private readonly compaction: StripeCompaction;
   /** Where the log ended when it had looked through everything: who takes over before that is committed may find older values. */
   private lookedThroughIndex = 0;
   /** What has been told of making room. */
-  private toldMoved = 0;
-  private toldEvicted = 0;
+  private reportedMoved = 0;
+  private reportedEvicted = 0;
   /** When something was last given up for members that are full: news from before say nothing of it. */
   private helpedAtMs = Number.MIN_SAFE_INTEGER;
 
-  constructor(parts: PartitionUpkeepParts) {
-    this.parts = parts;
-    this.rest = new ShrinkAtRest(parts.primary, parts.scheduler);
-    this.compaction = new StripeCompaction(parts);
-    this.elsewhere = new UpkeepElsewhere({ ...parts, mayChange: () => this.mayChange });
+  constructor(deps: PartitionMaintenanceDeps) {
+    this.deps = deps;
+    this.rest = new ShrinkAtRest(deps.primary, deps.scheduler);
+    this.compaction = new StripeCompaction(deps);
+    this.elsewhere = new UpkeepElsewhere({ ...deps, mayChange: () => this.mayChange });
   }
 
   /** Whether work that no request asks for may change the partition now. */
   get mayChange(): boolean {
-    const { primary } = this.parts;
-    return !this.parts.hasEnded() && !this.parts.isDraining() && primary.serving && !primary.isFull;
+    const { primary } = this.deps;
+    return !this.deps.hasEnded() && !this.deps.isDraining() && primary.serving && !primary.isFull;
   }
 
   /** No value here needs a dictionary of a lower number, nor will any primary that follows find one (I21). 0: that is not known. */
   get packedFrom(): number {
-    return this.parts.primary.durableIndex >= this.lookedThroughIndex ? this.parts.repacking.clearedBelow : 0;
+    return this.deps.primary.durableIndex >= this.lookedThroughIndex ? this.deps.repacking.clearedBelow : 0;
   }
 
   /** To be called often. Returns whether there is more to do that should not wait. */
   step(): boolean {
     if (!this.mayChange) return false;
-    this.tellRoom();
+    this.reportFreedMemory();
     this.elsewhere.step();
     this.repack();
-    if (this.rest.isDue) this.rest.onShrunk(this.parts.change(() => this.rest.shrink()).index);
-    const { store } = this.parts.primary;
+    if (this.rest.isDue) this.rest.onShrunk(this.deps.change(() => this.rest.shrink()).index);
+    const { store } = this.deps.primary;
     this.compaction.step();
-    if (store.owesCleaning) this.parts.change(() => store.catchUp(STEP_BYTES));
-    const nowMs = this.parts.clock.timeMs();
-    if (this.parts.clock.maybeLogTime(nowMs)) this.parts.onChanged();
+    if (store.owesCleaning) this.deps.change(() => store.catchUp(STEP_BYTES));
+    const nowMs = this.deps.clock.timeMs();
+    if (this.deps.clock.maybeLogTime(nowMs)) this.deps.onChanged();
     if (!store.expirer.isDueAt(nowMs) && !store.hasToEvict) return store.owesCleaning;
-    return this.parts.change(() => store.tick(nowMs, STEP_BYTES)).index > 0 || store.owesCleaning;
+    return this.deps.change(() => store.tick(nowMs, STEP_BYTES)).index > 0 || store.owesCleaning;
   }
 
-  private tellRoom(): void {
-    const { movedBytes } = this.parts.primary.store.cleaner;
-    const { evicted } = this.parts.primary.store.evictor;
-    if (movedBytes === this.toldMoved && evicted === this.toldEvicted) return;
-    this.parts.onMadeRoom(movedBytes - this.toldMoved, evicted - this.toldEvicted);
-    this.toldMoved = movedBytes;
-    this.toldEvicted = evicted;
+  private reportFreedMemory(): void {
+    const { movedBytes } = this.deps.primary.store.cleaner;
+    const { evicted } = this.deps.primary.store.evictor;
+    if (movedBytes === this.reportedMoved && evicted === this.reportedEvicted) return;
+    this.deps.onMemoryFreed(movedBytes - this.reportedMoved, evicted - this.reportedEvicted);
+    this.reportedMoved = movedBytes;
+    this.reportedEvicted = evicted;
   }
 
   /** Where there is plenty of memory: it takes some before it saves any. */
   private repack(): void {
-    const { primary, repacking } = this.parts;
+    const { primary, repacking } = this.deps;
     const { memory, store } = primary;
     if (!repacking.isDue || memory.pressure !== 'none' || memory.allowanceBytes < REPACKING_BYTES) return;
-    this.parts.change(() => repacking.step(store, (key) => this.repackValue(key)));
+    this.deps.change(() => repacking.step(store, (key) => this.repackValue(key)));
     if (!repacking.isDue) this.lookedThroughIndex = primary.lastIndex;
   }
 
   private repackValue(key: Uint8Array): void {
-    const { store } = this.parts.primary;
-    const value = packedAnew(store, key, (plain) => this.parts.packValue(key, plain));
-    if (value !== undefined) storeAnew(store, key, value);
+    const { store } = this.deps.primary;
+    const value = repacked(store, key, (plain) => this.deps.packValue(key, plain));
+    if (value !== undefined) storeRepacked(store, key, value);
   }
 
   /**
    * Makes memory free by about `budgetBytes` of work. False if nothing is to be gained here.
    */
   relieve(budgetBytes: number, terms: ReliefTerms = {}): boolean {
-    const { primary, clock } = this.parts;
-    if (this.parts.hasEnded() || !primary.serving) return false;
+    const { primary, clock } = this.deps;
+    if (this.deps.hasEnded() || !primary.serving) return false;
     // Nobody can say yet what there is to gain.
-    if (primary.memory.isReleasing || primary.isFull || this.parts.isDraining()) return true;
-    if (this.parts.change(() => primary.store.relieve(clock.timeMs(), budgetBytes, terms)).result) return true;
+    if (primary.memory.isReleasing || primary.isFull || this.deps.isDraining()) return true;
+    if (this.deps.change(() => primary.store.relieve(clock.timeMs(), budgetBytes, terms)).result) return true;
     if (terms.onlyCleans === true) return false;
     if (this.elsewhere.relieve(terms.isLastResort === true)) return true;
     const { memory } = primary;
     if (memory.deniedBytes === 0) return false;
-    const nowMs = this.parts.scheduler.nowMs();
+    const nowMs = this.deps.scheduler.nowMs();
     memory.ask(memory.deniedBytes, nowMs);
-    this.parts.onChanged();
+    this.deps.onChanged();
     return memory.allowanceBytes < memory.deniedBytes && !memory.isKnownSince(nowMs - ASKED_MS);
   }
 
   /** Makes room for members that are full and lead nothing themselves, a little with each news of theirs. For members that are short. */
   relieveMembers(budgetBytes: number): void {
-    const { primary, scheduler, clock } = this.parts;
+    const { primary, scheduler, clock } = this.deps;
     const { memory } = primary;
     if (!this.mayChange || memory.isReleasing) return;
     const nowMs = scheduler.nowMs();
     const isKnown = memory.isKnownSince(this.helpedAtMs);
     if (memory.isCalledOn && isKnown) {
-      const { result } = this.parts.change(() => primary.store.relieve(clock.timeMs(), budgetBytes, FOR_MEMBERS));
+      const { result } = this.deps.change(() => primary.store.relieve(clock.timeMs(), budgetBytes, FOR_MEMBERS));
       memory.onHelped(result || this.elsewhere.relieve(true));
       if (memory.isReleasing) this.helpedAtMs = nowMs;
     }
     // Where nobody writes, nobody would hear of it.
     const isOld = !memory.isKnownSince(nowMs - STANDING_NEWS_MS);
-    if ((memory.isCalledOn || isOld) && memory.ask(memory.deniedBytes, nowMs)) this.parts.onChanged();
+    if ((memory.isCalledOn || isOld) && memory.ask(memory.deniedBytes, nowMs)) this.deps.onChanged();
   }
 }
 
@@ -198,7 +198,7 @@ const EXPIRY_BYTES_PER_MS = 256;
 /** A segment that could not be had, or with which nothing could be done, is tried again after this, or when something else was done. */
 const AGAIN_MS = 1_000;
 
-interface UpkeepElsewhereParts {
+interface RemoteMaintenanceDeps {
   readonly position: number;
   readonly primary: LedPartition;
   readonly rebuilder: SegmentRebuilder;
@@ -218,7 +218,7 @@ interface UpkeepElsewhereParts {
  * matter; when memory is short (`relieve`), whatever frees some is, as fast as it goes.
  */
 class UpkeepElsewhere {
-  private readonly parts: UpkeepElsewhereParts;
+  private readonly deps: RemoteMaintenanceDeps;
   private isFetching = false;
   /** On the scheduler's clock. */
   private nextExpiryMs = 0;
@@ -226,20 +226,20 @@ class UpkeepElsewhere {
   private readonly fruitless = new Set<string>();
   private fruitlessUntilMs = 0;
 
-  constructor(parts: UpkeepElsewhereParts) {
-    this.parts = parts;
+  constructor(deps: RemoteMaintenanceDeps) {
+    this.deps = deps;
   }
 
   /** To be called often. */
   step(): void {
-    if (this.isFetching || !this.parts.mayChange()) return;
+    if (this.isFetching || !this.deps.mayChange()) return;
     if (!this.clean()) this.expire();
   }
 
   /** Memory is short. False if nothing is to be gained by fetching a segment. */
   relieve(isLastResort: boolean): boolean {
     if (this.isFetching) return true;
-    const { primary, scheduler, clock } = this.parts;
+    const { primary, scheduler, clock } = this.deps;
     if (scheduler.nowMs() >= this.fruitlessUntilMs) this.fruitless.clear();
     const { store } = primary;
     let wanted = store.reclaimElsewhere(clock.timeMs(), isLastResort);
@@ -264,24 +264,24 @@ class UpkeepElsewhere {
   private onFruitless(name: string | undefined): void {
     if (name === undefined) return;
     this.fruitless.add(name);
-    this.fruitlessUntilMs = this.parts.scheduler.nowMs() + AGAIN_MS;
+    this.fruitlessUntilMs = this.deps.scheduler.nowMs() + AGAIN_MS;
   }
 
   private clean(): boolean {
-    const { primary, scheduler } = this.parts;
+    const { primary, scheduler } = this.deps;
     const { cleaner } = primary.store;
     const number = cleaner.wantedElsewhere;
     if (number === 0) return false;
     this.fetch(
       number,
       () => void cleaner.empty(number),
-      () => scheduler.nextTurn(() => this.step()),
+      () => scheduler.nextIteration(() => this.step()),
     );
     return true;
   }
 
   private expire(): void {
-    const { primary, scheduler, clock } = this.parts;
+    const { primary, scheduler, clock } = this.deps;
     const nowMs = scheduler.nowMs();
     if (nowMs < this.nextExpiryMs) return;
     const { expirer, partition } = primary.store;
@@ -292,17 +292,17 @@ class UpkeepElsewhere {
   }
 
   private tick(): void {
-    this.parts.primary.store.tick(this.parts.clock.timeMs(), SEGMENT_WORK_BYTES);
+    this.deps.primary.store.tick(this.deps.clock.timeMs(), SEGMENT_WORK_BYTES);
   }
 
   private fetch(number: number, work: () => void, goOn: () => void = () => undefined, name?: string): void {
-    const { rebuilder, position, logger } = this.parts;
+    const { rebuilder, position, logger } = this.deps;
     this.isFetching = true;
     rebuilder.rebuild(position, [number]).then(
       () => {
         this.isFetching = false;
-        if (!this.parts.mayChange()) return;
-        if (this.parts.change(work).index > 0) this.fruitless.clear();
+        if (!this.deps.mayChange()) return;
+        if (this.deps.change(work).index > 0) this.fruitless.clear();
         else this.onFruitless(name);
         goOn();
       },

@@ -4,7 +4,7 @@ import { setPersist } from '../../../grpc/cluster-client.js';
 import { DcacheError } from '../../../base/errors.js';
 import { PERSIST_CHOICE } from '../../../cluster/members.js';
 import type { ClusterReport } from '../../../reports/cluster-report.js';
-import { diskTroubles } from '../../../reports/status/sentences.js';
+import { diskProblems } from '../../../reports/status/sentences.js';
 import { askCluster } from '../../ask-cluster.js';
 import { BaseCommand, connectionFlags } from '../../base-command.js';
 import { fetchReport } from '../../report-source.js';
@@ -50,7 +50,7 @@ export default class ClusterPersist extends BaseCommand {
       const disks = report.nodes.flatMap(({ ecc }) => ecc?.persistence ?? []);
       if (disks.every((disk) => disk.persist === persist && disk.unsavedGroups === 0)) return;
       if (disks.some(({ failure }) => failure !== '')) {
-        throw new DcacheError('DISK_FULL', `it is set, but ${diskTroubles(report).join('; ')}`);
+        throw new DcacheError('DISK_FULL', `it is set, but ${diskProblems(report).join('; ')}`);
       }
       await sleep(LOOK_AGAIN_MS);
     }

@@ -4,13 +4,13 @@ import { presentTime } from '../../../base/amounts.js';
 import { EXIT_DATA, EXIT_OK, EXIT_UNAVAILABLE } from '../../../base/errors.js';
 import { removedHolders } from '../../../cluster/redundancy.js';
 import type { ClusterReport } from '../../../reports/cluster-report.js';
-import { explanationInWords } from '../../../reports/status/explanation.js';
+import { describeExplanation } from '../../../reports/status/explanation.js';
 import { describeEvent, type RecoveryEvent } from '../../../reports/status/recovery-events.js';
 import { summary } from '../../../reports/status/sentences.js';
 import { askCluster } from '../../ask-cluster.js';
 import { BaseCommand, connectionFlags, parseDuration, type Connection } from '../../base-command.js';
 import { NegativeAnswer } from '../../failure.js';
-import { acceptDataLoss, askPerson } from '../../recover/accept-loss.js';
+import { acceptDataLoss, confirmWithOperator } from '../../recover/accept-loss.js';
 import { RecoveryScreen } from '../../recover/recovery-screen.js';
 import { type RecoveryWatch, type Verdict } from '../../recover/recovery-watch.js';
 import { watchRecovery } from '../../recover/watch-recovery.js';
@@ -82,7 +82,7 @@ export default class ClusterRecover extends BaseCommand {
     if (flags.explain) {
       const told = watch.explain();
       const explanation = { ...told, toDo: told.toDo.map((sentence) => reaching(sentence)) };
-      this.log(explanationInWords(explanation));
+      this.log(describeExplanation(explanation));
       return { event: 'explanation', verdict, ...explanation };
     }
     const sentence = last === undefined ? 'no node answers' : summary(last);
@@ -145,7 +145,7 @@ export default class ClusterRecover extends BaseCommand {
     const result = await acceptDataLoss({
       flags,
       say: (text) => this.advise(text),
-      confirm: this.jsonEnabled() ? undefined : askPerson(),
+      confirm: this.jsonEnabled() ? undefined : confirmWithOperator(),
       isConfirmed: flags.yes,
     });
     if (result.losses.length > 0 && !result.accepted) throw new NegativeAnswer('nothing has been given up');

@@ -6,7 +6,7 @@ import { askCluster } from '../../ask-cluster.js';
 import { BaseCommand, connectionFlags, type Connection } from '../../base-command.js';
 import { reportSource, type ReportSource } from '../../report-source.js';
 import { serviceStateOf } from '../../../reports/status/cluster-state.js';
-import { heirsOf, partOf, placesLeft, takersOf } from '../../../reports/status/node-places.js';
+import { successorsOf, partOf, placesLeft, takersOf } from '../../../reports/status/node-places.js';
 
 export default class ClusterRemove extends BaseCommand {
   static override summary = 'Take a node out of the cluster for good';
@@ -35,7 +35,7 @@ export default class ClusterRemove extends BaseCommand {
     await this.untilRemoved(flags, node, source, before);
     this.advise(`${node} is no longer a member`);
     const after = await newestOf(source, before);
-    const heirs = heirsOf(after, node);
+    const heirs = successorsOf(after, node);
     const placesTakenBy = [...new Set([...takersOf(before, after, node), ...heirs.nodes])].sort();
     if (before.map !== undefined) this.advise(whatIsNext(before, after, node));
     const spare = placesTakenBy.length === 1 ? (placesTakenBy[0] ?? null) : null;
@@ -94,7 +94,7 @@ function whatIsNext(before: ClusterReport, after: ClusterReport, node: string): 
   if (after.map !== undefined && serviceStateOf(after, after.map).type !== 'serving') {
     return 'others are missing as well, so nobody takes its places: `dcache cluster recover --explain` says what to do next';
   }
-  const { nodes, withoutRoom } = heirsOf(after, node);
+  const { nodes, withoutRoom } = successorsOf(after, node);
   if (withoutRoom > 0) {
     return `${withoutRoom} of its places wait, since no node has room for them: start nodes with a larger --max-memory, or add one (\`dcache cluster add\`)`;
   }

@@ -2,10 +2,10 @@ import { Flags } from '@oclif/core';
 import { asDcacheError, EXIT_DATA } from '../../../base/errors.js';
 import type { ClusterReport } from '../../../reports/cluster-report.js';
 import { BaseCommand, connectionFlags } from '../../base-command.js';
-import { nobodyReads, roomForLines } from '../../output.js';
+import { isStdoutClosed, stdoutDrained } from '../../output.js';
 import { reaching } from '../../reaching.js';
 import { reportSource, type ReportSource } from '../../report-source.js';
-import { bearableOf, tellsOfLoss } from '../../../reports/status/cluster-state.js';
+import { faultToleranceOf, reportsLoss } from '../../../reports/status/cluster-state.js';
 import { statusTable } from '../../status-table.js';
 import { handleInterrupt } from '../../../system/stop-signals.js';
 
@@ -33,20 +33,20 @@ export default class ClusterStatus extends BaseCommand {
     const { flags } = await this.parse(ClusterStatus);
     const source = reportSource(flags);
     const inWords = (report: ClusterReport): string =>
-      reaching(statusTable(report, flags.wide ? Infinity : roomForLines()));
+      reaching(statusTable(report, flags.wide ? Infinity : stdoutDrained()));
     if (flags.watch) return this.watch(source, inWords);
     const report = await source.fetch();
     this.log(inWords(report));
-    if (tellsOfLoss(report)) process.exitCode = EXIT_DATA;
-    return { ...report, ...bearableOf(report) };
+    if (reportsLoss(report)) process.exitCode = EXIT_DATA;
+    return { ...report, ...faultToleranceOf(report) };
   }
 
   /** Until Ctrl-C, or until nobody reads it. A cluster that does not answer is part of the show. */
   private async watch(source: ReportSource, inWords: (report: ClusterReport) => string): Promise<undefined> {
     handleInterrupt(() => process.exit(0));
-    while (!nobodyReads()) {
+    while (!isStdoutClosed()) {
       const shown = await source.fetch().then(
-        (report) => (this.jsonEnabled() ? JSON.stringify({ ...report, ...bearableOf(report) }) : inWords(report)),
+        (report) => (this.jsonEnabled() ? JSON.stringify({ ...report, ...faultToleranceOf(report) }) : inWords(report)),
         (error: unknown) => {
           const { code, message } = asDcacheError(error);
           return this.jsonEnabled() ? JSON.stringify({ error: { code, message } }) : reaching(message);

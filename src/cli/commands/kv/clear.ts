@@ -6,7 +6,7 @@ import { BaseCommand, connectionFlags, withClient } from '../../base-command.js'
 import { NegativeAnswer } from '../../failure.js';
 import { patternHint, prefixArg } from '../../kv-flags.js';
 import { startProgress } from '../../progress.js';
-import { askPerson } from '../../recover/accept-loss.js';
+import { confirmWithOperator } from '../../recover/accept-loss.js';
 
 /** Keys that are deleted together. */
 const BATCH_KEYS = 1_000;
@@ -31,7 +31,7 @@ export default class KvClear extends BaseCommand {
       );
     }
     const prefix = args.prefix && typedKey(args.prefix);
-    const ask = flags.yes ? undefined : askPerson();
+    const ask = flags.yes ? undefined : confirmWithOperator();
     if (!flags.yes && (ask === undefined || this.jsonEnabled())) {
       throw new DcacheError(
         'INVALID_ARGUMENT',

@@ -6,7 +6,7 @@ import type { ItemOrHash } from '../../../client/hashes.js';
 import { BaseCommand, connectionFlags, withClient } from '../../base-command.js';
 import { patternHint, prefixArg } from '../../kv-flags.js';
 import { OutputFile } from '../../output-file.js';
-import { nobodyReads, writeStdout } from '../../output.js';
+import { isStdoutClosed, writeStdout } from '../../output.js';
 import { startProgress } from '../../progress.js';
 import { writeJsonLine } from '../../records/record.js';
 
@@ -75,7 +75,7 @@ async function dump(
     if (lines.length < WRITE_CHARACTERS) continue;
     await write(lines);
     lines = '';
-    if (file === undefined && nobodyReads()) break;
+    if (file === undefined && isStdoutClosed()) break;
     onProgress(count);
   }
   await write(lines);

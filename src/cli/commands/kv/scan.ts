@@ -5,7 +5,7 @@ import type { Collection } from '../../../store/collection.js';
 import type { Field } from '../../../store/hashes/fields.js';
 import { BaseCommand, connectionFlags, withClient } from '../../base-command.js';
 import { patternHint, prefixArg } from '../../kv-flags.js';
-import { nobodyReads } from '../../output.js';
+import { isStdoutClosed } from '../../output.js';
 import { presentCollection } from '../../records/collections.js';
 
 export default class KvScan extends BaseCommand {
@@ -34,7 +34,7 @@ export default class KvScan extends BaseCommand {
       const line = hash === undefined ? value && presentLine(value) : JSON.stringify(Object.values(hash)[0]);
       this.log(line === undefined ? presentLine(key) : `${presentLine(key)}\t${line}`);
       if (this.jsonEnabled()) shown.push({ ...presentKey(key), ...(hash ?? (value && presentValue(value))) });
-      return ++count < limit && !nobodyReads();
+      return ++count < limit && !isStdoutClosed();
     };
     let count = 0;
     await withClient(flags, async (client) => {

@@ -2,7 +2,7 @@ import { EXIT_RESTART } from '../../../base/errors.js';
 import { BaseCommand } from '../../base-command.js';
 import { asFailure, exitCodeOf, reportServerFailure } from '../../failure.js';
 import { nodeFlags, nodeOptions } from '../../node-flags.js';
-import { jsonVoice, type NodeVoice } from '../../node-voice.js';
+import { jsonReporter, type NodeReporter } from '../../node-voice.js';
 import { reaching } from '../../reaching.js';
 import { runNode } from '../../run-node.js';
 import { standardWriter } from '../../../system/line-writer.js';
@@ -19,14 +19,14 @@ export default class NodeStart extends BaseCommand {
   ];
   static override flags = nodeFlags;
 
-  private voice: NodeVoice | undefined;
+  private voice: NodeReporter | undefined;
 
   async run(): Promise<void> {
     // Also for what is wrong with the flags.
-    this.voice = await jsonVoice({ logFormat: process.env['DCACHE_LOG_FORMAT'] });
+    this.voice = await jsonReporter({ logFormat: process.env['DCACHE_LOG_FORMAT'] });
     const { flags } = await this.parse(NodeStart);
     const options = await nodeOptions(flags);
-    this.voice = await jsonVoice(options);
+    this.voice = await jsonReporter(options);
     // Standard output is the log's.
     const end = await runNode(options, (line) => {
       const whole = reaching(line);

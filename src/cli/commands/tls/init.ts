@@ -7,7 +7,7 @@ import { NODE_UNIT } from '../../../security/node-security.js';
 import { DcacheError } from '../../../base/errors.js';
 import { isNodeId } from '../../../base/ids.js';
 import { quoted } from '../../../base/shell-words.js';
-import { DEFAULT_PLACES, place } from '../../../cluster/default-layout.js';
+import { DEFAULT_ENDPOINT_COUNT, defaultNode } from '../../../cluster/default-layout.js';
 import { BaseCommand } from '../../base-command.js';
 import type { CertificateAndKey, Validity } from '../../certificate-authority.js';
 import { programName } from '../../program.js';
@@ -88,9 +88,9 @@ export default class TlsInit extends BaseCommand {
     }
 
     // Few commands want it.
-    const { newAuthority, signedBy } = await import('../../certificate-authority.js');
+    const { newCertificateAuthority, signedBy } = await import('../../certificate-authority.js');
     mkdirSync(dir, { recursive: true });
-    const authority = isNew ? await newAuthority('dcache', validFor(AUTHORITY_DAYS)) : readAuthority(dir);
+    const authority = isNew ? await newCertificateAuthority('dcache', validFor(AUTHORITY_DAYS)) : readAuthority(dir);
     const files = isNew ? filesOf(dir, AUTHORITY, authority) : [];
     for (const holder of holders) {
       files.push(
@@ -141,7 +141,7 @@ function clientOf(name: string): Holder {
 }
 
 function localNodes(): readonly Holder[] {
-  return Array.from({ length: DEFAULT_PLACES }, (_, i) => nodeOf(place(i + 1).nodeId));
+  return Array.from({ length: DEFAULT_ENDPOINT_COUNT }, (_, i) => nodeOf(defaultNode(i + 1).nodeId));
 }
 
 function holdersIn(dir: string): readonly Holder[] {

@@ -2,7 +2,7 @@ import { Args } from '@oclif/core';
 import { listUsers, removeUser } from '../../../grpc/cluster-client.js';
 import { askCluster } from '../../ask-cluster.js';
 import { BaseCommand, connectionFlags } from '../../base-command.js';
-import { forTheNameless } from '../../users/user-words.js';
+import { anonymousAccessNote } from '../../users/user-words.js';
 
 export default class UserRemove extends BaseCommand {
   static override summary = 'Remove a user';
@@ -18,7 +18,7 @@ export default class UserRemove extends BaseCommand {
     const before = await askCluster(flags, listUsers);
     await askCluster(flags, (address, timeoutMs, dialer) => removeUser(address, name, timeoutMs, dialer));
     this.advise(`${name} is no longer a user`);
-    const note = forTheNameless(
+    const note = anonymousAccessNote(
       before,
       before.filter((user) => user.name !== name),
     );

@@ -6,9 +6,9 @@ import { ROLES } from '../../../cluster/users.js';
 import type { UserReport, UserSetting } from '../../../service/cluster-admin.js';
 import { askCluster } from '../../ask-cluster.js';
 import { BaseCommand, connectionFlags } from '../../base-command.js';
-import { foresee } from '../../users/foresee.js';
+import { previewUserChange } from '../../users/foresee.js';
 import { passwordOfFile, typedPassword } from '../../users/new-password.js';
-import { forTheNameless, typedChannels, typedPrefixes, whatHeMay } from '../../users/user-words.js';
+import { anonymousAccessNote, typedChannels, typedPrefixes, describePermissions } from '../../users/user-words.js';
 
 export default class UserSet extends BaseCommand {
   static override summary = 'Add a user, or change one';
@@ -72,8 +72,8 @@ export default class UserSet extends BaseCommand {
     const changesOther = (role ?? prefixes ?? channels) !== undefined;
     const asks = flags['new-password-file'] !== undefined || flags['add-password'] || isNew || !changesOther;
     const type = flags['no-password'] ? 'none' : asks ? (flags['add-password'] ? 'add' : 'replace') : undefined;
-    const after = foresee(before, setting, type);
-    const note = forTheNameless(before, after);
+    const after = previewUserChange(before, setting, type);
+    const note = anonymousAccessNote(before, after);
     if (note !== undefined) this.advise(note);
     const password = await this.password(type, name, flags['new-password-file']);
 
@@ -82,7 +82,7 @@ export default class UserSet extends BaseCommand {
     );
     if (flags.channel !== undefined) requireChannels(name, await askCluster(flags, listUsers));
     const user = after.find((one) => one.name === name);
-    if (user !== undefined) this.advise(whatHeMay(user));
+    if (user !== undefined) this.advise(describePermissions(user));
     return {
       user: name,
       added: isNew,

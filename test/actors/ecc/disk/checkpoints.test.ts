@@ -229,7 +229,7 @@ test('the setting is changed under load: to always, which saves what is there, a
 async function shutDown(cluster: VirtualNodes, number: number): Promise<void> {
   const { side, disk, values } = cluster.node(number);
   cluster.kill(number);
-  const { others = [], closed } = side.checkpoints?.finish(side.bequeath()) ?? {};
+  const { others = [], closed } = side.checkpoints?.finish(side.exportImages()) ?? {};
   disk.hurry();
   await closed;
   for (const image of others) values.images.set(image.group, fileOf(image));

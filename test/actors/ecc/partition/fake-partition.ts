@@ -16,7 +16,7 @@ export class FakePartition implements LedPartition {
   readonly memory = {
     allowanceBytes: Infinity,
     pressure: 'none' as Pressure,
-    hasRoomFor: (bytes: number): boolean => bytes <= this.memory.allowanceBytes && this.memory.pressure === 'none',
+    hasSpaceFor: (bytes: number): boolean => bytes <= this.memory.allowanceBytes && this.memory.pressure === 'none',
     isReleasing: false,
     releasingBytes: 0,
     deniedBytes: 0,

@@ -74,7 +74,7 @@ test('of one database leaves the others, which are still counted by whoever lead
 
 describe('where other members do not know that entry, a flush', () => {
   beforeEach(() => {
-    served.endsKeysAtOnce = false;
+    served.deletesKeysAtomically = false;
   });
 
   test('removes the keys in several entries and answers when the last is committed', async () => {

@@ -59,8 +59,8 @@ class Led {
     this.service = new PartitionService({
       ...{ position: 0, primary, decisions: new Decisions(primary, 1), repacking: new Repacking(packer) },
       ...{ scheduler, slices: new Slices(scheduler), logger: NULL_LOGGER, lease: { isHeld: true } },
-      ...{ packValue: ignore, onMadeRoom: ignore, onRefused: ignore, onChanged: ignore, giveBack: ignore },
-      ...{ knowsCollections: () => true, endsKeysAtOnce: () => true, largestWriteBytes: () => Infinity },
+      ...{ packValue: ignore, onMemoryFreed: ignore, onRefused: ignore, onChanged: ignore, giveBack: ignore },
+      ...{ knowsCollections: () => true, deletesKeysAtomically: () => true, largestWriteBytes: () => Infinity },
       pack: (write) => write,
       rebuilder: { rebuild: () => Promise.reject(new Error('nothing is elsewhere')) },
       clock: { timeMs: () => this.nowMs, maybeLogTime: () => false },

@@ -2,16 +2,16 @@
 import { beforeEach, expect, test } from 'vitest';
 import { ByteSlab } from '../../../../src/base/bytes.js';
 import type { KvRequest } from '../../../../src/store/requests.js';
-import { Recall } from '../../../../src/store/watch/recalls.js';
+import { Invalidation } from '../../../../src/store/watch/recalls.js';
 import { scripted } from '../../../redis/scripts/empty-cache.js';
 import { bytes, GET, SCAN, ServedPartition, set } from './served-partition.js';
 
 let served: ServedPartition;
-let recall: Recall;
+let recall: Invalidation;
 
 beforeEach(() => {
   served = new ServedPartition();
-  recall = new Recall();
+  recall = new Invalidation();
   served.committed(set('old', { lifetime: { type: 'ttl', ttlMs: 1_000 } }));
   const { holds, tag } = served.service.holdable(bytes('k')) ?? expect.fail('it can be held');
   holds.promise({ recall: () => recall }, tag);
@@ -37,7 +37,7 @@ test('nothing is read at once, and no event told, though the write is committed'
   const told: string[] = [];
   served.watch.listen('$', ({ name }) => told.push(name));
   served.committed(set('new'));
-  expect([served.service.readAtOnce({ type: 'get', key: bytes('k') }, new ByteSlab()), told]).toEqual([undefined, []]);
+  expect([served.service.tryFastGet({ type: 'get', key: bytes('k') }, new ByteSlab()), told]).toEqual([undefined, []]);
   await answeredEarly();
   expect(told).toEqual(['set']);
 });

@@ -48,11 +48,11 @@ describe('a write', () => {
     served.primary.isFull = true;
     const write = served.execute(set('1'));
     expect(served.primary.lastIndex).toBe(0);
-    expect(write.pending.exposed).toBe(false);
+    expect(write.pending.mayHaveApplied).toBe(false);
     served.primary.isFull = false;
     served.service.onProgress();
     expect(served.primary.lastIndex).toBe(1);
-    expect(write.pending.exposed).toBe(true);
+    expect(write.pending.mayHaveApplied).toBe(true);
   });
 
   test('that is refused when it is decided fails with the code', () => {
@@ -137,7 +137,7 @@ describe('a read', () => {
 
 describe('a read at once', () => {
   const atOnce = (key = 'k', changed: object = {}): unknown =>
-    served.service.readAtOnce({ type: 'get', key: bytes(key), ...changed }, new ByteSlab());
+    served.service.tryFastGet({ type: 'get', key: bytes(key), ...changed }, new ByteSlab());
 
   test('answers what is committed, or that nothing is there', () => {
     served.committed(set('1'));

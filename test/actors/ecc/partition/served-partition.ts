@@ -51,7 +51,7 @@ export class ServedPartition {
   needed: readonly number[] = [];
   wallMs = 1_000_000;
   /** Whether the other members know a flush as one entry. */
-  endsKeysAtOnce = true;
+  deletesKeysAtomically = true;
   /** For every set. */
   takesGeneralWay = false;
   /** Why waiting is of no use. */
@@ -91,10 +91,10 @@ export class ServedPartition {
       scheduler,
       slices: new Slices(scheduler),
       knowsCollections: () => true,
-      endsKeysAtOnce: () => this.endsKeysAtOnce,
+      deletesKeysAtomically: () => this.deletesKeysAtomically,
       clock: { timeMs: () => this.wallMs, maybeLogTime: () => false },
       largestWriteBytes: () => 10_000_000,
-      onMadeRoom: () => undefined,
+      onMemoryFreed: () => undefined,
       onRefused: () => undefined,
       isHindered: () => this.takesGeneralWay || this.shortage !== undefined || this.needed.length > 0,
       shortage: () => this.shortage,

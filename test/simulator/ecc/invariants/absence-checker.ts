@@ -12,7 +12,7 @@ import type { MapChange } from './map-checker.js';
 /** More than a leader's clock may be ahead. */
 const MOST_DRIFT = 1.1;
 
-export interface AbsenceCheckerParts {
+export interface AbsenceCheckerDeps {
   /** 0: nobody loses anything for being away. */
   readonly replaceAfterMs: number;
   nowMs(): number;
@@ -24,7 +24,7 @@ export interface AbsenceCheckerParts {
 }
 
 export class AbsenceChecker {
-  private readonly parts: AbsenceCheckerParts;
+  private readonly deps: AbsenceCheckerDeps;
   private readonly heartbeats: Silences;
   private readonly answers: Silences;
   /** By term and node: of each life, in their order, the newest heartbeat that its leader has heard. */
@@ -32,10 +32,10 @@ export class AbsenceChecker {
   private lastIndex = 0;
   private demoted = 0;
 
-  constructor(parts: AbsenceCheckerParts) {
-    this.parts = parts;
-    this.heartbeats = new Silences(() => parts.nowMs());
-    this.answers = new Silences(() => parts.nowMs());
+  constructor(deps: AbsenceCheckerDeps) {
+    this.deps = deps;
+    this.heartbeats = new Silences(() => deps.nowMs());
+    this.answers = new Silences(() => deps.nowMs());
   }
 
   /** Votes that were taken. */
@@ -66,7 +66,7 @@ export class AbsenceChecker {
   }
 
   onMapChange({ command, term }: MapChange): void {
-    if (command.type !== 'replace-holder' || this.parts.isTakenOut(command.holder)) return;
+    if (command.type !== 'replace-holder' || this.deps.isTakenOut(command.holder)) return;
     const what = `${command.holder} loses its place in group ${command.group}`;
     this.check('I15: who is away keeps its places for a while', what, this.heartbeats.longestMs(term, command.holder));
   }
@@ -77,7 +77,7 @@ export class AbsenceChecker {
       this.lastIndex = index;
       if (type === 'normal') continue;
       for (const change of decodeConfChange(data)?.changes ?? []) {
-        if (change.type !== 'add-learner' || !this.parts.votesBefore(index, change.id)) continue;
+        if (change.type !== 'add-learner' || !this.deps.votesBefore(index, change.id)) continue;
         this.demoted++;
         const silentMs = this.answers.longestMs(term, String(change.id));
         this.check('I16: who is away keeps its vote for a while', `raft id ${change.id} loses its vote`, silentMs);
@@ -86,8 +86,8 @@ export class AbsenceChecker {
   }
 
   private check(invariant: string, what: string, silentMs: number): void {
-    const { replaceAfterMs } = this.parts;
+    const { replaceAfterMs } = this.deps;
     if (replaceAfterMs > 0 && silentMs * MOST_DRIFT >= replaceAfterMs) return;
-    this.parts.fail(invariant, `${what}, silent for ${Math.round(silentMs)} ms`);
+    this.deps.fail(invariant, `${what}, silent for ${Math.round(silentMs)} ms`);
   }
 }

@@ -13,7 +13,7 @@ import type { Flips } from '../flips.js';
 import type { SegmentFlips } from '../segment-flips.js';
 import { lifeOf, type EccCluster } from '../ecc-cluster.js';
 
-export interface DecodabilityCheckerParts {
+export interface DecodabilityCheckerDeps {
   readonly cluster: EccCluster;
   readonly codec: ErasureCodec;
   readonly layout: SegmentLayout;
@@ -34,7 +34,7 @@ export class DecodabilityChecker {
   /** Takes what is found wrong; undefined: that is broken. */
   private noteGap: ((what: string) => void) | undefined;
 
-  constructor({ cluster, codec, layout, flips, segmentFlips, isStrict }: DecodabilityCheckerParts) {
+  constructor({ cluster, codec, layout, flips, segmentFlips, isStrict }: DecodabilityCheckerDeps) {
     this.isStrict = isStrict;
     this.cluster = cluster;
     this.flips = flips;

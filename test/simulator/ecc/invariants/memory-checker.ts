@@ -36,7 +36,7 @@ export class MemoryChecker {
       this.looked++;
     }
     // What waits to be inherited is in the pool, and in no replica.
-    const pool = life.inheritance.isSettled ? life.memory?.pool : undefined;
+    const pool = life.restoredImages.isSettled ? life.memory?.pool : undefined;
     if (pool !== undefined) this.expect(life, 'blocks of the pool', pool.blockBytes - pool.lingeringBytes, blockBytes);
   }
 

@@ -3,7 +3,7 @@
  * places over the nodes. So moves come to an end. Counted anew, from the map alone.
  */
 import type { NodeId } from '../../../../src/base/ids.js';
-import { placesOf, type Places } from '../../../../src/cluster/places.js';
+import { shardCountsOf, type ShardCounts } from '../../../../src/cluster/places.js';
 import { zoneOfHost } from '../sim-zones.js';
 import type { MapChange } from './map-checker.js';
 
@@ -24,7 +24,7 @@ export function checkMove({ command, before }: MapChange, { zones, isTakenOut, f
   const zonesThen = unevenness(countZones(holders.with(position, member.nodeId), zones));
   if (zonesThen < zonesNow) return;
   const sort = position < before.k ? 'data' : 'parity';
-  const nodes = [from, member.nodeId].map((nodeId) => placesOf(before, nodeId));
+  const nodes = [from, member.nodeId].map((nodeId) => shardCountsOf(before, nodeId));
   const nodesThen = nodes.map((places, i) => ({ ...places, [sort]: places[sort] + (i === 0 ? -1 : 1) }));
   if (zonesThen === zonesNow && unevennessOf(nodesThen) < unevennessOf(nodes)) return;
   const [has, gets] = nodes.map(({ data, parity }) => `${data} data and ${parity} parity places`);
@@ -41,7 +41,7 @@ function countZones(holders: readonly NodeId[], zones: number): readonly number[
   return [...counts.values()];
 }
 
-function unevennessOf(nodes: readonly Places[]): number {
+function unevennessOf(nodes: readonly ShardCounts[]): number {
   return unevenness(nodes.flatMap(({ data, parity }) => [data, parity, data + parity]));
 }
 

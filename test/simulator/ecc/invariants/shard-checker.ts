@@ -6,7 +6,7 @@ import type { Group, GroupMember } from '../../../../src/cluster/cluster-map.js'
 import type { DataMessage } from '../../../../src/replication/messages.js';
 import { hashBytes } from '../../../../src/store/byte-hash.js';
 
-export interface ShardCheckerParts {
+export interface ShardCheckerDeps {
   /** The group as it was in an epoch. */
   inEpoch(group: number, epoch: number): Group | undefined;
   /** Bits have flipped in segments of this run: until that is noticed, they are given as they are. */
@@ -15,11 +15,11 @@ export interface ShardCheckerParts {
 }
 
 export class ShardChecker {
-  private readonly parts: ShardCheckerParts;
+  private readonly deps: ShardCheckerDeps;
   private count = 0;
 
-  constructor(parts: ShardCheckerParts) {
-    this.parts = parts;
+  constructor(deps: ShardCheckerDeps) {
+    this.deps = deps;
   }
 
   /** Answers to those who rebuild a segment that gave something. */
@@ -33,12 +33,12 @@ export class ShardChecker {
       this.count++;
       const { group, epoch } = message;
       const wrong = message.data.find(({ bytes, checksum }) => hashBytes(bytes, bytes.length, 0) !== checksum);
-      if (wrong !== undefined && !this.parts.mayBeDamaged()) {
+      if (wrong !== undefined && !this.deps.mayBeDamaged()) {
         const what = `${from.nodeId}, group ${group}, position ${wrong.position}`;
-        this.parts.fail('a segment that is given is the one that was sealed', what);
+        this.deps.fail('a segment that is given is the one that was sealed', what);
       }
-      if (this.parts.inEpoch(group, epoch)?.holders.includes(from.nodeId) === true) continue;
-      this.parts.fail('only holders give shards', `${from.nodeId} gave what it has of group ${group} in ${epoch}`);
+      if (this.deps.inEpoch(group, epoch)?.holders.includes(from.nodeId) === true) continue;
+      this.deps.fail('only holders give shards', `${from.nodeId} gave what it has of group ${group} in ${epoch}`);
     }
   }
 }

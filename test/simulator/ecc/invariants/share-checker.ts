@@ -2,7 +2,7 @@
  * Every node that a cluster begins with has the same share: each position as often as any other (src/cluster/default-layout.ts). A place that is free goes to a
  * node that has none in the group (src/cluster/place-allotment.ts).
  */
-import { placesOf } from '../../../../src/cluster/places.js';
+import { shardCountsOf } from '../../../../src/cluster/places.js';
 import type { ClusterMap } from '../../../../src/cluster/cluster-map.js';
 import type { Entry } from '../../../../src/raft/types.js';
 import { mapCommandOf, type MapChange } from './map-checker.js';
@@ -11,7 +11,7 @@ export function checkShares({ command, after }: MapChange, fail: (invariant: str
   if (command.type !== 'create-groups') return;
   const times = after.groups.length / command.members.length;
   for (const { nodeId } of command.members) {
-    const { data, parity } = placesOf(after, nodeId);
+    const { data, parity } = shardCountsOf(after, nodeId);
     if (data === times * after.k && parity === times * after.m) continue;
     fail('every founder has its share', `${nodeId} has ${data} data and ${parity} parity positions`);
   }
