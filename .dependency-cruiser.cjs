@@ -1,13 +1,13 @@
 /**
  * The direction of imports (docs/architecture.md):
- * base <- pure rooms <- inner rooms <- outer rooms <- node <- cli; client and bench stand beside node.
+ * base <- pure modules <- inner modules <- outer modules <- node <- cli; client and bench stand beside node.
  */
 const pure = 'raft|erasure|compression|order|store|cluster|replication|recovery';
 /** They reach the world through ports only, so that the simulator runs them. */
 const inner = `base|${pure}|actors|service|reports`;
 const outer = 'redis|grpc|http|links|lua|security|disk|threads|metrics|system';
 
-/** Everything that a room may import from src/, itself included. Pure rooms name their pure neighbours one by one. */
+/** Everything that a module may import from src/, itself included. Pure modules name their pure neighbours one by one. */
 const mayImport = {
   base: 'base',
   raft: 'base|raft',
@@ -27,7 +27,7 @@ const mayImport = {
   threads: `${inner}|threads`,
   disk: `${inner}|disk`,
   security: `${inner}|security`,
-  links: `${inner}|links|grpc|redis|security|system`,
+  links: `${inner}|links|security|system`,
   grpc: `${inner}|grpc|links|security|system`,
   http: `${inner}|http|links|security`,
   redis: `${inner}|redis|lua|links|security`,
@@ -58,16 +58,16 @@ module.exports = {
       },
       to: {},
     },
-    ...Object.entries(mayImport).map(([room, allowed]) => ({
-      name: `direction-of-${room}`,
+    ...Object.entries(mayImport).map(([folder, allowed]) => ({
+      name: `direction-of-${folder}`,
       severity: 'error',
-      from: { path: `^src/${room}/` },
+      from: { path: `^src/${folder}/` },
       to: { path: '^src/', pathNot: `^src/(${allowed})/` },
     })),
     {
-      name: 'pure-rooms-import-no-packages',
+      name: 'pure-modules-import-no-packages',
       severity: 'error',
-      comment: 'base and the pure rooms run anywhere, the simulator included: no node: modules and no packages.',
+      comment: 'base and the pure modules run anywhere, the simulator included: no node: modules and no packages.',
       from: { path: `^src/(base|${pure})/` },
       to: { dependencyTypes: ['core', 'npm', 'npm-dev', 'npm-optional', 'npm-peer', 'npm-no-pkg', 'npm-unknown'] },
     },
@@ -84,7 +84,7 @@ module.exports = {
       name: 'no-dev-dependencies-in-src',
       severity: 'error',
       comment:
-        'Clients of other systems are loaded when somebody compares with them, and their absence is explained. What pages need is bundled.',
+        'Clients of other systems are loaded only by comparison benchmarks, and their absence is explained. What pages need is bundled.',
       from: { path: '^src/', pathNot: '^src/(bench/rivals|page)/' },
       to: { dependencyTypes: ['npm-dev'], dependencyTypesNot: ['type-only'], pathNot: 'node_modules/@types/' },
     },

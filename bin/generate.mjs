@@ -47,8 +47,8 @@ async function generate(args) {
   const { ERRORS, EXIT_CODES } = await compiled('base/errors.js');
   const { METRICS } = await compiled('base/metrics.js');
   const redisCommands = async () => ({
-    present: (await compiled('redis/command-table.js')).COMMANDS,
-    absent: (await compiled('redis/absent-commands.js')).UNSUPPORTED_COMMANDS,
+    present: (await compiled('redis/commands/command-table.js')).COMMANDS,
+    absent: (await compiled('redis/commands/unsupported-commands.js')).UNSUPPORTED_COMMANDS,
   });
   const pages = await renderPages({ manifest, errors: ERRORS, exitCodes: EXIT_CODES, metrics: METRICS, redisCommands });
   stale.push(...reconcile(new Map([...renderManifest(manifest), ...pages]), [], check));

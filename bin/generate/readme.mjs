@@ -1,6 +1,6 @@
 /**
  * The parts of README.md and docs/ that are made from the code: commands and configuration (from the manifest), errors, exit-codes (both from
- * src/base/errors.ts), metrics (src/base/metrics.ts), redis-commands and redis-absent (command-table.ts and absent-commands.ts in
+ * src/base/errors.ts), metrics (src/base/metrics.ts), redis-commands and redis-absent (command-table.ts and unsupported-commands.ts in
  * src/redis/). Each stands between <!-- name --> and <!-- namestop -->; a part
  * whose markers are not there is left out.
  */

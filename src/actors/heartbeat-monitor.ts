@@ -1,7 +1,7 @@
 /**
  * The heartbeat monitor, in the control thread of the node that leads Raft in ecc mode: knows from their heartbeats which nodes are up, answers
  * them with leases, and proposes changes of the cluster map (docs/replication.md). One for each time of leading: it begins without knowing
- * anybody, grants at once, and ends with it. Who gets a lease and what is to change is decided by cluster/node-observer.ts, which is pure.
+ * anybody, grants at once, and ends with it. Who gets a lease and what is to change is decided by cluster/map/node-observer.ts, which is pure.
  *
  * Is told: heartbeats, what Raft has applied, answers of the quorum. Tells: each node its HeartbeatReply; Raft each MapCommand to propose.
  *
@@ -13,20 +13,20 @@
  */
 import type { NodeId } from '../base/ids.js';
 import type { LogFields, Logger } from '../base/log.js';
-import type { ClusterMap } from '../cluster/cluster-map.js';
+import type { ClusterMap } from '../cluster/map/cluster-map.js';
 import { GROUPS_PER_NODE } from '../cluster/default-layout.js';
-import { planDictionaryDrop, type Dictionaries } from '../cluster/dictionaries.js';
-import { encodeDictionaryCommand } from '../cluster/dictionary-codec.js';
-import type { Heartbeat, HeartbeatReply } from '../cluster/heartbeat.js';
-import { encodeMapCommand } from '../cluster/map-codec.js';
-import type { MapCommand } from '../cluster/map-commands.js';
-import { NodeObserver } from '../cluster/node-observer.js';
+import { planDictionaryDrop, type Dictionaries } from '../cluster/dictionaries/dictionaries.js';
+import { encodeDictionaryCommand } from '../cluster/dictionaries/dictionary-codec.js';
+import type { Heartbeat, HeartbeatReply } from '../cluster/leases/heartbeat.js';
+import { encodeMapCommand } from '../cluster/map/map-codec.js';
+import type { MapCommand } from '../cluster/map/map-commands.js';
+import { NodeObserver } from '../cluster/map/node-observer.js';
 import type { ReadState } from '../raft/ready.js';
 import { CompanionTimer } from './control/companion-timer.js';
 import type { EccOptions } from './control/control-options.js';
-import { DataLosses } from './control/data-losses.js';
-import { NodeDrains } from './control/node-drains.js';
-import { encodeContactContext, sequenceOfContactContext } from './control/read-context.js';
+import { DataLosses } from './control/ecc/data-losses.js';
+import { NodeDrains } from './control/membership/node-drains.js';
+import { encodeContactContext, sequenceOfContactContext } from './control/raft/read-context.js';
 import type { RaftStateMachine } from './raft-state-machine.js';
 import type { Scheduler } from './runtime/scheduler.js';
 

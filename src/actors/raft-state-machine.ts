@@ -27,8 +27,8 @@ import type { ReadState, Ready, SoftState } from '../raft/ready.js';
 import type { NodeStatus } from '../raft/status.js';
 import type { ConfState, Entry, Snapshot } from '../raft/types.js';
 import type { Scheduler } from './runtime/scheduler.js';
-import { CommitNotices } from './control/commit-news.js';
-import { SpareFollowers } from './control/spare-followers.js';
+import { CommitNotices } from './control/raft/commit-notices.js';
+import { SpareFollowers } from './control/raft/spare-followers.js';
 
 /** What it tells, in the order in which it happens. */
 export interface RaftEvents {

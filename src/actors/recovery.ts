@@ -8,10 +8,10 @@
  */
 import type { DcacheError } from '../base/errors.js';
 import { errorFields } from '../base/log.js';
-import { sameMember, type Group, type GroupMember } from '../cluster/cluster-map.js';
+import { sameMember, type Group, type GroupMember } from '../cluster/map/cluster-map.js';
 import type { ShardReply } from '../replication/messages.js';
-import type { Segment } from '../store/segment.js';
-import type { GroupDeps } from './ecc/group-parts.js';
+import type { Segment } from '../store/segments/segment.js';
+import type { GroupDeps } from './ecc/group-deps.js';
 import type { SegmentRebuilder } from './ecc/ports.js';
 import type { LedPartition, Replica } from './ecc/replica.js';
 import { BackgroundRebuild } from './recovery/background-rebuild.js';

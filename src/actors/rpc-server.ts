@@ -1,7 +1,7 @@
 /**
  * The RPC server: what clients ask, whichever protocol they speak, is checked, timed and counted here, and carried out by the shard store. Its doors
  * (grpc, redis, links/forwarding) only translate. Nothing of one request is kept between two calls; what a connection needs
- * beside that is in redis/ordered-requests.ts.
+ * beside that is in redis/exec/ordered-requests.ts.
  *
  * Is told: KvRequests, a new topology. Tells: whoever has asked the KvAnswer; the shard store, as KvPlane, what is to be carried out.
  */
@@ -19,7 +19,7 @@ import { Access, usersUnknown, type AuthContext } from '../service/access.js';
 import { Activity } from '../reports/activity/activity.js';
 import { RequestCounts } from '../reports/activity/request-counts.js';
 import { answerTo, type Ask, type KvAnswer } from '../service/ask.js';
-import { emulateWithOldRequests } from '../service/by-old-requests.js';
+import { emulateWithOldRequests } from '../service/old-request-emulation.js';
 import { type NumberedPage, numberedScan, numberedScanOf } from '../service/numbered-scan.js';
 import { openCursor, sealCursor } from '../service/sealed-cursor.js';
 import type { TopologyUpdates } from '../service/topology.js';
@@ -35,7 +35,7 @@ import {
   type KvRequest,
   requestBytes,
 } from '../store/requests.js';
-import type { ScanReply } from '../store/scan-page.js';
+import type { ScanReply } from '../store/scan/scan-page.js';
 import { isLongScript, isScripted } from '../store/scripts.js';
 import type { DataPlane } from './data/data-plane.js';
 import { type Counting, pendingOf, type PendingRequest } from './data/pending-request.js';

@@ -19,31 +19,31 @@ import {
   type ClusterMap,
   type GroupMember,
   type PartitionName,
-} from '../cluster/cluster-map.js';
+} from '../cluster/map/cluster-map.js';
 import { RESUME_CLUSTER_VERSION } from '../cluster/cluster-version.js';
-import { DEFAULT_ECC_TIMINGS } from '../cluster/ecc-timings.js';
-import { shardCountsOf } from '../cluster/places.js';
+import { DEFAULT_ECC_TIMINGS } from '../cluster/leases/ecc-timings.js';
+import { shardCountsOf } from '../cluster/placement/shard-counts.js';
 import type { ClusterView } from '../cluster/view.js';
-import { ResyncBackoff } from '../recovery/refill-pause.js';
+import { ResyncBackoff } from '../recovery/resync-backoff.js';
 import type { GroupImage } from '../replication/group-image.js';
 import { mostPlaces } from '../replication/memory-reserve.js';
 import { type DataMessage, isRoutine } from '../replication/messages.js';
 import { NodeMemory } from '../replication/node-memory.js';
 import { TransferPace } from '../replication/transfer-pace.js';
-import { STANDARD_LAYOUT } from '../store/layout.js';
+import { STANDARD_LAYOUT } from '../store/segments/layout.js';
 import type { Caller, GetReply, GetRequest, KvRequest } from '../store/requests.js';
-import type { SegmentStore } from '../store/segment-store.js';
+import type { SegmentStore } from '../store/segments/segment-store.js';
 import { Compression } from './compression/compression.js';
 import type { PackedTotals } from './compression/packed-writes.js';
 import type { ControlEvent } from './control/events.js';
-import { LeaseReader } from './control/lease-memory.js';
+import { LeaseReader } from './control/ecc/lease-memory.js';
 import type { DataPlane, DataStats, EccReport, ScrubRun } from './data/data-plane.js';
 import type { PendingRequest } from './data/pending-request.js';
 import { Reporter, reportOf } from './ecc/data-report.js';
 import { freeBytesOf, statsOf, underCap } from './ecc/memory-stats.js';
 import { Checkpoints, type DiskDeps } from './ecc/disk/checkpoints.js';
 import { EccRouter } from './ecc/ecc-router.js';
-import { RestoredImages } from './ecc/inheritance.js';
+import { RestoredImages } from './ecc/restored-images.js';
 import { Leave } from './ecc/leave.js';
 import { LoadMeter } from './ecc/load-meter.js';
 import { LocalGroups } from './ecc/local-groups.js';
@@ -52,7 +52,7 @@ import { type Holdable, nearRules } from './ecc/partition/near-holds.js';
 import type { PartitionService } from './ecc/partition/partition-service.js';
 import type { DataLinkHandler, DataLinks, ShardStoreDeps } from './ecc/ports.js';
 import { Ticks } from './ecc/ticks.js';
-import { UnavailableGroups } from './ecc/troubles.js';
+import { UnavailableGroups } from './ecc/unavailable-groups.js';
 import { guardedScheduler } from './runtime/scheduler.js';
 
 export class ShardStore implements DataPlane, DataLinkHandler {

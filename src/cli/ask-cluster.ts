@@ -1,9 +1,9 @@
 /** One question to a cluster: asks the endpoints in order until one answers. */
 import type { Dialer } from '../security/dialer.js';
 import { DcacheError, UnsafeAddress, type ErrorCode } from '../base/errors.js';
-import { portHint } from './port-hint.js';
+import { portHint } from './hints/port-hint.js';
 import { parseDuration, splitEndpoints, type Connection } from './base-command.js';
-import { dialerOf } from './credentials.js';
+import { dialerOf } from './flags/credentials.js';
 
 /** Another node may know better: this one is leaving, was removed, or knows no leader. */
 const ELSEWHERE: readonly ErrorCode[] = ['SHUTTING_DOWN', 'NO_LEADER'];

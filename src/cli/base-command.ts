@@ -5,9 +5,9 @@ import { DcacheError } from '../base/errors.js';
 import { DcacheClient } from '../client/client.js';
 import { bufferCodec } from '../client/codec.js';
 import { defaultEndpoints } from '../cluster/default-layout.js';
-import { credentialsOf, credentialFlags, type CredentialFlags } from './credentials.js';
-import { portHint } from './port-hint.js';
-import { reaching } from './reaching.js';
+import { credentialsOf, credentialFlags, type CredentialFlags } from './flags/credentials.js';
+import { portHint } from './hints/port-hint.js';
+import { reaching } from './hints/connection-hints.js';
 
 /** Of flags or arguments, as oclif has it. */
 type Outcome = Interfaces.OutputFlags<Interfaces.FlagInput>;

@@ -2,9 +2,9 @@
 import { Config, run, settings } from '@oclif/core';
 import { fileURLToPath } from 'node:url';
 import { reportFailure } from './failure.js';
-import { outputWritten, watchOutput } from './output.js';
-import { noSuchCommand } from './meant-command.js';
-import { asOclifTakesIt } from './typed-arguments.js';
+import { outputWritten, watchOutput } from './output/output.js';
+import { noSuchCommand } from './hints/command-suggestions.js';
+import { asOclifTakesIt } from './flags/typed-arguments.js';
 import { watchTerminal } from '../system/terminal.js';
 
 // Where NODE_ENV is "test" or "development", oclif would look for sources to compile, and load the whole compiler for it where there is one.

@@ -8,7 +8,7 @@ import type { ClusterReport, NodeReport } from '../reports/cluster-report.js';
 import { DcacheError, UnsafeAddress } from '../base/errors.js';
 import { noNodeAnswers } from './ask-cluster.js';
 import { parseDuration, splitEndpoints, type Connection } from './base-command.js';
-import { dialerOf } from './credentials.js';
+import { dialerOf } from './flags/credentials.js';
 
 /** A node that hangs is not waited for longer while others may answer. */
 const MAX_TIMEOUT_MS = 2_000;

@@ -10,7 +10,7 @@
  * (store/kv-decisions.ts); those of this one also part the callers before from those after.
  */
 import { onAbort } from '../system/abort-listeners.js';
-import { abortError } from '../grpc/session-outcomes.js';
+import { abortError } from '../links/request-outcomes.js';
 import { clearTimeout, setTimeout } from '../system/real-timers.js';
 import { toLatin1 } from '../base/bytes.js';
 import { asDcacheError, DcacheError, type ErrorCode } from '../base/errors.js';

@@ -3,18 +3,18 @@
  *
  * Requests that touch the same key keep their order: as long as one of them is under way, the others go the same way, or wait for it.
  */
-import type { RpcClient, LinkEnd } from '../links/forwarding/asking-link.js';
+import type { RpcClient, LinkEnd } from '../links/forwarding/rpc-client.js';
 import { dialClientLink } from '../links/forwarding/client-link.js';
 import { isSmall } from '../links/forwarding/kv-frames.js';
 import type { ClusterBond } from '../grpc/cluster-bond.js';
-import { SessionClient } from '../grpc/session-client.js';
-import { timeoutError } from '../grpc/session-outcomes.js';
+import { SessionClient } from '../grpc/session/session-client.js';
+import { timeoutError } from '../links/request-outcomes.js';
 import { nowMs, queueMicrotask, setTimeout } from '../system/real-timers.js';
 import type { Dialer } from '../security/dialer.js';
 import type { DcacheError } from '../base/errors.js';
 import type { Topology } from '../service/topology.js';
 import { type Caller, isWrite, type KvReply, type KvRequest, requestBytes } from '../store/requests.js';
-import { InFlightKeys, slotBucketOf, type Touch } from './keys-under-way.js';
+import { InFlightKeys, slotBucketOf, type Touch } from './in-flight-keys.js';
 
 /** A link cannot make a program wait for its node: what is beyond these goes by the Session, which can. */
 const MOST_BY_LINK = 1_024;

@@ -54,7 +54,7 @@ export interface ClusterVersion {
 export const FIRST_CLUSTER_VERSION = 1;
 /** From here on every node reckons with as many places as it has, and says how many it has room for. */
 export const PLACEMENT_CLUSTER_VERSION = 2;
-/** Nodes that know it take control links (grpc/control-link.ts), whatever version the cluster has. */
+/** Nodes that know it take control links (grpc/peer/control-link.ts), whatever version the cluster has. */
 export const CONTROL_LINKS_CLUSTER_VERSION = 5;
 /** From here on keys may hold hashes. */
 export const HASHES_CLUSTER_VERSION = 3;
@@ -70,9 +70,9 @@ export const DATABASES_CLUSTER_VERSION = 5;
 export const CHANNELS_CLUSTER_VERSION = 5;
 /** From here on a process may go on with the life of one that was stopped (resume-plan.ts). */
 export const RESUME_CLUSTER_VERSION = 5;
-/** From here on Appends for several partitions are one message, and so are their answers (replication/turn-codec.ts). */
+/** From here on Appends for several partitions are one message, and so are their answers (replication/batch-codec.ts). */
 export const BATCHED_APPENDS_CLUSTER_VERSION = 6;
-/** From here on entries and snapshots may carry a clock offset (store/log-clock.ts). */
+/** From here on entries and snapshots may carry a clock offset (store/log/log-clock.ts). */
 export const CLOCK_OFFSET_CLUSTER_VERSION = 7;
 /** From here on consumer groups are indexed, programs may have a delivery limit, and logged transactions may use the memory reserve. */
 export const CONSUMERS_CLUSTER_VERSION = 7;

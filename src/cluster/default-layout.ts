@@ -1,7 +1,7 @@
 /** The default layout of a cluster on one machine: place i = 1, 2, ... has node id n<i> and ports 7100+i, 7200+i, 7300+i, 7400+i, 7500+i, 7600+i, 7700+i. */
 import { assert } from '../base/assert.js';
 import type { Mode, NodeId } from '../base/ids.js';
-import type { Founder } from './speaker.js';
+import type { Founder } from './membership/node-identity.js';
 
 const HOST = '127.0.0.1';
 /** From a node's port for clients to the others. */

@@ -2,7 +2,7 @@
 import { MalformedBytes, type ByteReader } from '../base/byte-reader.js';
 import type { ByteWriter } from '../base/byte-writer.js';
 import { isIncarnation, isNodeId, type Incarnation, type NodeId } from '../base/ids.js';
-import type { GroupMember } from './cluster-map.js';
+import type { GroupMember } from './map/cluster-map.js';
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();

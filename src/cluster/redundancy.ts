@@ -2,8 +2,8 @@
  * Whether the nodes of a cluster have everything that they should, and how far each is on its way there: from what they report of
  * themselves, for both modes. Pure.
  */
-import { MAX_VOTERS } from './membership-plan.js';
-import type { MapReport } from './map-report.js';
+import { MAX_VOTERS } from './membership/membership-plan.js';
+import type { MapReport } from './map/map-report.js';
 
 /** What is read of the report of a node. */
 export interface ReportedNode {

@@ -3,8 +3,8 @@
  * from which process lives are up, in one way for status, logs and the node's own narration. Pure.
  */
 import { assertNever } from '../base/assert.js';
-import { LOSS_NOTICES } from './cluster-map.js';
-import type { GroupReport, MapReport } from './map-report.js';
+import { LOSS_NOTICES } from './map/cluster-map.js';
+import type { GroupReport, MapReport } from './map/map-report.js';
 
 export interface Attendance {
   /** Nodes that the cluster has or is to have, and how many of them are up. */

@@ -2,7 +2,7 @@
  * Slots: where a key belongs. Computed exactly as Redis Cluster does (cluster specification, "Key distribution model" and
  * "Hash tags"), so that keys with the same {tag} are together and people can predict where a key is.
  */
-import type { PartitionName } from './cluster-map.js';
+import type { PartitionName } from './map/cluster-map.js';
 
 export const SLOT_COUNT = 16_384;
 

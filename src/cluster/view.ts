@@ -1,6 +1,6 @@
 /** What the control side tells the data side, and people, about this node's place in the cluster. Plain data. */
 import type { ClusterId, NodeId } from '../base/ids.js';
-import type { Member, Persist } from './members.js';
+import type { Member, Persist } from './membership/members.js';
 
 /**
  * `starting`: looking for the other nodes. `joining`: asking an existing cluster for a place. `learner`: receives

@@ -13,7 +13,7 @@ import { DcacheError, reasonOf, UnsafeAddress } from '../base/errors.js';
 import { clearTimeout, nowMs, setTimeout } from '../system/real-timers.js';
 import { PLAIN, type Dialer } from '../security/dialer.js';
 import { targetOf } from './address-resolver.js';
-import { WINDOW_BYTES, widenStreamWindows } from './session-server.js';
+import { WINDOW_BYTES, widenStreamWindows } from './session/session-server.js';
 
 /** Times in ms. A node that is silent for keepalive time + timeout is taken for dead. */
 const KEEPALIVE_MS = 2_000;

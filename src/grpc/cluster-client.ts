@@ -2,9 +2,9 @@
 import type { Client, MethodDefinition } from '@grpc/grpc-js';
 import { DcacheError } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
-import type { GroupEpoch } from '../cluster/heartbeat.js';
-import type { GroupLossReport } from '../cluster/loss-report.js';
-import type { MapReport } from '../cluster/map-report.js';
+import type { GroupEpoch } from '../cluster/leases/heartbeat.js';
+import type { GroupLossReport } from '../cluster/loss/loss-report.js';
+import type { MapReport } from '../cluster/map/map-report.js';
 import type { UserReport, UserSetting } from '../service/cluster-admin.js';
 import type { NodeActivity } from '../reports/activity/node-activity.js';
 import type { ClusterReport, NodeReport } from '../reports/cluster-report.js';

@@ -18,7 +18,7 @@ import { UNAUTHENTICATED_IDENTITY, type Identity } from '../service/access.js';
 import { AcceptedSockets } from '../links/accepted-sockets.js';
 import { MARK } from '../links/data/frame.js';
 import { OPEN_PORT, type OnConnection, type PortGuard } from '../security/port-guard.js';
-import { widenConnectionWindows } from './session-server.js';
+import { widenConnectionWindows } from './session/session-server.js';
 
 /** How long connections without a call may take to say goodbye, and to end then. */
 const GOODBYE_MS = 200;

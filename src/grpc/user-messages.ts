@@ -1,7 +1,7 @@
 /** Users, and what is asked of them, as messages. */
 import { copyBytes } from '../base/bytes.js';
 import { DcacheError } from '../base/errors.js';
-import { isRole, ROLES, type Role } from '../cluster/users.js';
+import { isRole, ROLES, type Role } from '../cluster/users/users.js';
 import type { UserReport, UserSetting } from '../service/cluster-admin.js';
 import type { SetUserRequest, UserStatus } from './generated/dcache/v1/cluster.js';
 

@@ -7,7 +7,7 @@ import { createServer, type IncomingMessage, type Server, type ServerResponse } 
 import type { AddressInfo, Socket } from 'node:net';
 import { asDcacheError, DcacheError } from '../base/errors.js';
 import { errorFields, type LogFields, type Logger } from '../base/log.js';
-import type { Role } from '../cluster/users.js';
+import type { Role } from '../cluster/users/users.js';
 import {
   type Access,
   type Identity,

@@ -5,7 +5,7 @@
  */
 import type { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
-import { gathering } from '../actors/runtime/gathering.js';
+import { gathering } from '../actors/runtime/flush-policy.js';
 
 const INBOX = Buffer.allocUnsafeSlow(64 * 1024);
 

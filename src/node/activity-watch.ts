@@ -6,7 +6,7 @@ import { ClusterEvents } from '../reports/activity/cluster-events.js';
 import { type Connected, countClients } from '../reports/activity/connected-clients.js';
 import { type ActivitySample, keptSamples, type NodeActivity } from '../reports/activity/node-activity.js';
 import { BUSY_SPANS, SPAN_MS } from '../reports/status/overview.js';
-import { LargestValues } from '../store/largest-values.js';
+import { LargestValues } from '../store/segments/largest-values.js';
 import { ownResidentBytes } from '../system/resident-memory.js';
 
 const MOST_BUSY_KEYS = 32;

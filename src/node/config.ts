@@ -5,7 +5,7 @@
 import type { CompressionOptions } from '../actors/compression/compression.js';
 import type { CompressionRules } from '../actors/compression/packed-writes.js';
 import type { ControlTimings } from '../actors/control/control-options.js';
-import type { SnapshotPolicy } from '../actors/control/snapshot-keeper.js';
+import type { SnapshotPolicy } from '../actors/control/snapshots/snapshot-keeper.js';
 import { tryDictionaryInWorker } from '../threads/dictionary-trainer/dictionary-trainer.js';
 import { LOG_FORMATS, type LogFormat } from '../system/logger.js';
 import type { CertificateFiles } from '../security/certificates.js';
@@ -22,7 +22,7 @@ import {
   MAX_DEFAULT_NODES,
   defaultNode,
 } from '../cluster/default-layout.js';
-import type { Founder } from '../cluster/speaker.js';
+import type { Founder } from '../cluster/membership/node-identity.js';
 import { isEvictionPolicy, type MemoryRules, POLICIES } from '../store/reclaim/memory-cap.js';
 import { resolveDataDir } from './data-dir.js';
 import { type EccConfig, minMemoryBytes, refuseEccOptions, resolveCode, resolveEcc } from './ecc-config.js';

@@ -1,5 +1,5 @@
 /** Opens the Raft log for the control thread. Raft mode writes it in place, for latency. Ecc mode renews leases there, and uses a thread. */
-import { logActivityPublisher } from '../actors/control/log-watch.js';
+import { logActivityPublisher } from '../actors/control/raft/log-watch.js';
 import { ThreadActor } from '../actors/runtime/thread-actor.js';
 import type { Mode } from '../base/ids.js';
 import { LIMITS } from '../base/limits.js';

@@ -3,12 +3,12 @@ import { randomBytes } from 'node:crypto';
 import { ControlActor } from '../actors/control/control-actor.js';
 import type { ControlOptions } from '../actors/control/control-options.js';
 import type { ControlEvent } from '../actors/control/events.js';
-import { leasePublisher } from '../actors/control/lease-memory.js';
+import { leasePublisher } from '../actors/control/ecc/lease-memory.js';
 import type { ActorContext } from '../actors/runtime/actor.js';
 import { eventLoopScheduler } from '../actors/runtime/scheduler.js';
 import { runActorThread } from '../actors/runtime/thread-host.js';
-import { PeerServer } from '../grpc/peer-server.js';
-import { GrpcPeerTransport } from '../grpc/peer-transport.js';
+import { PeerServer } from '../grpc/peer/peer-server.js';
+import { GrpcPeerTransport } from '../grpc/peer/peer-transport.js';
 import { protect, type SecurityOptions } from '../security/node-security.js';
 import { openLogger, type LogFormat } from '../system/logger.js';
 import { SnapshotFolder, snapshotFolder } from '../disk/snapshot-folder.js';
@@ -16,7 +16,7 @@ import { DcacheError } from '../base/errors.js';
 import type { LogLevel } from '../base/log.js';
 import { openControlLog } from './control-log.js';
 import { collectWhenIdle } from './process-memory.js';
-import { livenessReader } from './pulse.js';
+import { livenessReader } from './liveness.js';
 import { ConnectionLimit } from '../security/connection-limits.js';
 
 export interface ControlThreadOptions {

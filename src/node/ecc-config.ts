@@ -1,11 +1,11 @@
 /** What only ecc mode is started with: its code, its data port, the times of its leases. Options in, validated settings out. */
 import type { ControlTimings } from '../actors/control/control-options.js';
 import { checkCode, defaultCode, type Code } from '../cluster/code-layout.js';
-import { checkEccTimings, type EccTimings } from '../cluster/ecc-timings.js';
-import { isLossPolicy, LOSS_POLICIES, type LossPolicy } from '../cluster/losses.js';
-import { isPersist, type Persist, PERSIST_CHOICE } from '../cluster/members.js';
+import { checkEccTimings, type EccTimings } from '../cluster/leases/ecc-timings.js';
+import { isLossPolicy, LOSS_POLICIES, type LossPolicy } from '../cluster/loss/losses.js';
+import { isPersist, type Persist, PERSIST_CHOICE } from '../cluster/membership/members.js';
 import { minMemoryLimitBytes, partitionsHeld } from '../replication/memory-reserve.js';
-import { STANDARD_LAYOUT } from '../store/layout.js';
+import { STANDARD_LAYOUT } from '../store/segments/layout.js';
 import type { MemoryRules } from '../store/reclaim/memory-cap.js';
 import type { NodeOptions } from './node-options.js';
 import { address, durationOrOff, invalid, parseBytes, whole } from './option-checks.js';

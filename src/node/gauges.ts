@@ -1,6 +1,6 @@
 /** What a scrape of the metrics reads off a node. */
 import type { DataPlane, EccReport } from '../actors/data/data-plane.js';
-import { LOSS_NOTICES } from '../cluster/cluster-map.js';
+import { LOSS_NOTICES } from '../cluster/map/cluster-map.js';
 import type { Metrics } from '../base/metrics.js';
 import { errorFields, type Logger } from '../base/log.js';
 import type { ControlActor } from '../actors/control/control-actor.js';

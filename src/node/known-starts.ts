@@ -6,7 +6,7 @@ import { readFileSync } from 'node:fs';
 import { rename, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { errorFields, type Logger } from '../base/log.js';
-import type { Member } from '../cluster/members.js';
+import type { Member } from '../cluster/membership/members.js';
 import type { ClusterView } from '../cluster/view.js';
 import type { NodeReport } from '../reports/cluster-report.js';
 

@@ -1,7 +1,7 @@
 /** Reports a Raft log whose disk hangs, from the main thread: the thread that writes the log is blocked then (docs/replication.md, I38). */
-import { LogWatch, newLogActivityMemory } from '../actors/control/log-watch.js';
+import { LogWatch, newLogActivityMemory } from '../actors/control/raft/log-watch.js';
 import type { Logger } from '../base/log.js';
-import { overdueFlushMs } from '../cluster/ecc-timings.js';
+import { overdueFlushMs } from '../cluster/leases/ecc-timings.js';
 import type { NodeConfig } from './config.js';
 
 export class LogHealth {

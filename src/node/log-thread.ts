@@ -1,5 +1,5 @@
 /** The entry of the thread that writes the Raft log in ecc mode (raft/write-behind-log.ts). Only its types are imported elsewhere. */
-import { logActivityPublisher } from '../actors/control/log-watch.js';
+import { logActivityPublisher } from '../actors/control/raft/log-watch.js';
 import { runActorThread } from '../actors/runtime/thread-host.js';
 import { LIMITS } from '../base/limits.js';
 import { openRaftLog } from '../disk/lmdb/open-log.js';

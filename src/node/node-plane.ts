@@ -6,8 +6,8 @@ import type { ActorRef } from '../actors/runtime/actor.js';
 import type { Security } from '../security/node-security.js';
 import type { Logger } from '../base/log.js';
 import type { Metrics } from '../base/metrics.js';
-import type { DataReport } from '../cluster/heartbeat.js';
-import type { NodeIdentity } from '../cluster/speaker.js';
+import type { DataReport } from '../cluster/leases/heartbeat.js';
+import type { NodeIdentity } from '../cluster/membership/node-identity.js';
 import type { RpcServer } from '../actors/rpc-server.js';
 import type { ScriptEngine } from '../store/scripts.js';
 import type { KeyWatch } from '../store/watch/key-watch.js';
@@ -46,7 +46,7 @@ export interface NodePlaneDeps {
   readonly scripts: ScriptEngine;
   readonly watch: KeyWatch;
   readonly memory: Pick<ProcessMemory, 'pool' | 'buffers'>;
-  /** The lease that the control thread publishes (actors/control/lease-memory.ts). */
+  /** The lease that the control thread publishes (actors/control/ecc/lease-memory.ts). */
   readonly lease: SharedArrayBuffer;
   /** Undefined until the control thread is up. */
   readonly control: () => ActorRef<ControlActor> | undefined;

@@ -1,21 +1,21 @@
 /** What a node of ecc mode does with its disk: reads its values when it starts, writes those that no journal has when it is stopped, and between knows whether they fit. */
 import type { Checkpoints } from '../actors/ecc/disk/checkpoints.js';
 import { DISK_RULES } from '../actors/ecc/disk/value-disk.js';
-import type { SlabPool } from '../store/slab-pool.js';
-import { RestoredImages, type RestoredImagesListener } from '../actors/ecc/inheritance.js';
+import type { SlabPool } from '../store/segments/slab-pool.js';
+import { RestoredImages, type RestoredImagesListener } from '../actors/ecc/restored-images.js';
 import { isMediaError, ValueFolder } from '../disk/value-folder.js';
 import { presentBytes, presentTime } from '../base/amounts.js';
 import { MalformedBytes } from '../base/byte-reader.js';
 import { DcacheError, reasonOf } from '../base/errors.js';
 import { errorFields, type Logger } from '../base/log.js';
-import type { GroupMember } from '../cluster/cluster-map.js';
-import type { Persist } from '../cluster/members.js';
+import type { GroupMember } from '../cluster/map/cluster-map.js';
+import type { Persist } from '../cluster/membership/members.js';
 import { discard, type GroupImage, heldBytesOf } from '../replication/group-image.js';
 import { decodeImage, encodeImage, type ImageSource, type ReadImage } from '../replication/image-codec.js';
 import { JournalReplay, type ReadJournal, type ReplayDeps } from '../replication/journal-replay.js';
 import type { PersistenceReport } from '../reports/cluster-report.js';
 import { lackOfDisk } from '../reports/status/sentences.js';
-import { STANDARD_LAYOUT } from '../store/layout.js';
+import { STANDARD_LAYOUT } from '../store/segments/layout.js';
 import { CopyKeeper, type CopyKeeperDeps } from './copy-keeper.js';
 
 const LOOK_AT_DISK_MS = 10_000;

@@ -4,7 +4,7 @@
  */
 import { BufferPool } from '../base/buffer-pool.js';
 import type { Logger } from '../base/log.js';
-import { SlabPool } from '../store/slab-pool.js';
+import { SlabPool } from '../store/segments/slab-pool.js';
 import { type Allocator, loadAllocator } from '../system/allocator.js';
 import { HeapLimits } from '../system/heap-limits.js';
 import { IdleCollector, PROCESS_METERS, type ProcessMeters, THREAD_METERS } from '../system/idle-collector.js';

@@ -7,14 +7,14 @@ import { DataSide } from '../actors/raft-mode/data-side.js';
 import { Router } from '../actors/raft-mode/raft-router.js';
 import { StateMachine } from '../actors/raft-mode/state-machine.js';
 import { eventLoopScheduler } from '../actors/runtime/scheduler.js';
-import { LinkForwarder } from '../links/forwarding/link-forwarder.js';
+import { LinkForwarder } from '../grpc/session/link-forwarder.js';
 import { SnapshotFolder, snapshotFolder } from '../disk/snapshot-folder.js';
 import { DcacheError } from '../base/errors.js';
 import type { ClusterView } from '../cluster/view.js';
 import type { Caller, KvRequest } from '../store/requests.js';
 import { SegmentKvStore } from '../store/segment-kv-store.js';
-import type { SegmentStore } from '../store/segment-store.js';
-import { KeyEventBuffer } from '../store/watch/key-news.js';
+import type { SegmentStore } from '../store/segments/segment-store.js';
+import { KeyEventBuffer } from '../store/watch/key-event-buffer.js';
 import { compressionOf } from './config.js';
 import type { NodePlane, NodePlaneDeps } from './node-plane.js';
 

@@ -1,9 +1,9 @@
 /** A node as its Redis clients are shown it, and where they find it. */
 import type { PubSub } from '../links/pubsub/pubsub.js';
-import type { RedisNode } from '../redis/redis-client.js';
+import type { RedisNode } from '../redis/server/redis-client.js';
 import type { NodeScripts } from '../redis/scripts/node-scripts.js';
-import type { SlotOwners } from '../redis/slot-owners.js';
-import { Tunings } from '../redis/tunings.js';
+import type { SlotOwners } from '../redis/server/slot-owners.js';
+import { Tunings } from '../redis/commands/tunings.js';
 import type { RpcServer } from '../actors/rpc-server.js';
 import { isLoopback, parseAddress } from '../base/address.js';
 import type { NodeConfig } from './config.js';

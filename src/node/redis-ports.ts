@@ -2,8 +2,8 @@
 import { asDcacheError } from '../base/errors.js';
 import type { Logger } from '../base/log.js';
 import type { NodeEndpoints } from '../cluster/discovery/directory.js';
-import type { RedisNode } from '../redis/redis-client.js';
-import { RedisServer, type RedisServerOptions } from '../redis/redis-server.js';
+import type { RedisNode } from '../redis/server/redis-client.js';
+import { RedisServer, type RedisServerOptions } from '../redis/server/redis-server.js';
 import { sentinelCommands } from '../redis/sentinel/sentinel-commands.js';
 import type { Sentinel } from '../redis/sentinel/sentinel.js';
 import type { Connected } from '../reports/activity/connected-clients.js';

@@ -1,9 +1,9 @@
 /** Who owns which slots of this cluster, for clients of Redis Cluster, by what the data plane knows. */
 import { createHash } from 'node:crypto';
 import type { DataPlane } from '../actors/data/data-plane.js';
-import type { SlotOwner, SlotOwners } from '../redis/slot-owners.js';
+import type { SlotOwner, SlotOwners } from '../redis/server/slot-owners.js';
 import { parseAddress } from '../base/address.js';
-import { EMPTY_MAP, primaryOf, type ClusterMap } from '../cluster/cluster-map.js';
+import { EMPTY_MAP, primaryOf, type ClusterMap } from '../cluster/map/cluster-map.js';
 import type { ClusterView } from '../cluster/view.js';
 
 export class SlotOwnersOfNode {

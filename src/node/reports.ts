@@ -1,7 +1,7 @@
 /** What a node says of itself and, having asked the others, of the cluster: `dcache cluster status`. */
 import type { ControlActor } from '../actors/control/control-actor.js';
 import type { DataPlane, EccMemory, EccReport } from '../actors/data/data-plane.js';
-import type { SnapshotSending } from '../actors/control/snapshot-transfer.js';
+import type { SnapshotSending } from '../actors/control/snapshots/snapshot-transfer.js';
 import type { ActorRef } from '../actors/runtime/actor.js';
 import { byClock, type NodeActivity } from '../reports/activity/node-activity.js';
 import type { ActivityWatch } from './activity-watch.js';
@@ -10,9 +10,9 @@ import type { ScriptTexts } from '../redis/scripts/script-texts.js';
 import type { Dialer } from '../security/dialer.js';
 import { fetchMap, fetchNodeActivity, fetchNodeReport } from '../grpc/cluster-client.js';
 import { DcacheError } from '../base/errors.js';
-import type { MapReport } from '../cluster/map-report.js';
-import type { Member } from '../cluster/members.js';
-import type { Founder, NodeIdentity } from '../cluster/speaker.js';
+import type { MapReport } from '../cluster/map/map-report.js';
+import type { Member } from '../cluster/membership/members.js';
+import type { Founder, NodeIdentity } from '../cluster/membership/node-identity.js';
 import type { ClusterView } from '../cluster/view.js';
 import type { MemoryRules } from '../store/reclaim/memory-cap.js';
 import type { NodeConfig } from './config.js';

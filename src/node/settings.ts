@@ -3,7 +3,7 @@
  * configuration file and docs/configuration.md. What a value may say is checked where it is used: config.ts and ecc-config.ts.
  */
 import { BASE_PORT, DEFAULT_MODE, DEFAULT_NODES } from '../cluster/default-layout.js';
-import { DEFAULT_ECC_TIMINGS } from '../cluster/ecc-timings.js';
+import { DEFAULT_ECC_TIMINGS } from '../cluster/leases/ecc-timings.js';
 
 export type Kind = 'text' | 'whole number' | 'text or whole number' | 'list of texts' | 'true or false';
 

@@ -12,7 +12,7 @@ const COUNT_BYTES = 4;
 const SLAB = new ByteSlab();
 
 export class Page {
-  /** The child whose count is not to be believed where the page is stored: it has what the others leave (ordered.ts). */
+  /** The child whose count is not to be believed where the page is stored: it has what the others leave (counted-btree.ts). */
   implied = 0;
   private content: Uint8Array;
   /** Whether `content` may be written to. */

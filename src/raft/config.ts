@@ -22,7 +22,7 @@ export interface RaftConfig {
   readonly heartbeatTicks: number;
   /**
    * Where the leader has been silent for long and was there all the same, an election timeout is up to so many times as long for a
-   * while (base/patience.ts). Default 1: never.
+   * while (base/adaptive-timeout.ts). Default 1: never.
    */
   readonly maxPatience?: number;
   readonly storage: RaftStorage;

@@ -4,7 +4,7 @@
  * (changing the group); raft.ts brings each message to its place.
  */
 import { assert } from '../base/assert.js';
-import { AdaptiveTimeout } from '../base/patience.js';
+import { AdaptiveTimeout } from '../base/adaptive-timeout.js';
 import type { ResolvedConfig } from './config.js';
 import { RaftLog } from './log.js';
 import type { PeerMessage } from './messages.js';

@@ -10,7 +10,7 @@
 import { hasPosition, NO_POSITIONS, type PositionSet, setOf, withPosition } from '../erasure/erasure-code.js';
 import type { ErasureCodec, ParityShard } from '../erasure/erasure-codec.js';
 import type { RebuildPattern } from '../erasure/solver.js';
-import { hashBytes } from '../store/byte-hash.js';
+import { hashBytes } from '../store/segments/byte-hash.js';
 
 export interface NamedSegment {
   /** Data position. */

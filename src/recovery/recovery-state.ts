@@ -3,7 +3,7 @@
  * report and, in ecc mode, from the map. For people and scripts, never for decisions of a protocol. Pure.
  */
 import { hasVote, isBack, leadsItsOwn, removedHolders, type ReportedNode } from '../cluster/redundancy.js';
-import type { MapReport, PositionReport } from '../cluster/map-report.js';
+import type { MapReport, PositionReport } from '../cluster/map/map-report.js';
 import {
   leftMsOf,
   recoveryProgress,

@@ -5,7 +5,7 @@
  *
  * Pure: time is an argument.
  */
-import { sameMember, type ClusterMap, type GroupMember, type PartitionName } from '../cluster/cluster-map.js';
+import { sameMember, type ClusterMap, type GroupMember, type PartitionName } from '../cluster/map/cluster-map.js';
 
 /** Bytes of sealed segments of one partition, for one learner: kept <= done <= total. */
 export interface TransferProgress extends PartitionName, GroupMember {

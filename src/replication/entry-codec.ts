@@ -20,16 +20,16 @@ import { type BufferPool, withoutRecycling } from '../base/buffer-pool.js';
 import { ByteReader, MalformedBytes } from '../base/byte-reader.js';
 import { ByteWriter } from '../base/byte-writer.js';
 import { DATABASES, type MarkedCounts, NONE_MARKED } from '../store/databases.js';
-import { type Location, type SegmentLayout, UNIT_BYTES } from '../store/layout.js';
-import type { RemoveReason } from '../store/location-commands.js';
-import { RecordRefs } from '../store/record.js';
-import type { SegmentStore } from '../store/segment-store.js';
-import { type Head, segmentCharge } from '../store/segment.js';
+import { type Location, type SegmentLayout, UNIT_BYTES } from '../store/segments/layout.js';
+import type { RemoveReason } from '../store/segments/location-commands.js';
+import { RecordRefs } from '../store/segments/record.js';
+import type { SegmentStore } from '../store/segments/segment-store.js';
+import { type Head, segmentCharge } from '../store/segments/segment.js';
 
 /** What a store counts beside its segments, after the entry: a new primary goes on with it. */
 export interface EntryHeader {
   readonly timeMs: number;
-  /** How far `timeMs` is ahead of the wall clock (store/log-clock.ts). It is encoded only if it is not 0. */
+  /** How far `timeMs` is ahead of the wall clock (store/log/log-clock.ts). It is encoded only if it is not 0. */
   readonly clockOffsetMs: number;
   readonly keys: number;
   readonly expiringBytes: number;

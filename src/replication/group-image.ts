@@ -3,9 +3,9 @@
  * process has until the map says what that is good for (docs/replication.md, I29). An image owns the memory in it.
  */
 import type { ClusterId, Incarnation, NodeId } from '../base/ids.js';
-import { formerMember, type Group, type GroupMember, shardPositionOf } from '../cluster/cluster-map.js';
-import type { PartitionStore } from '../store/partition-store.js';
-import type { SlabPool } from '../store/slab-pool.js';
+import { formerMember, type Group, type GroupMember, shardPositionOf } from '../cluster/map/cluster-map.js';
+import type { PartitionStore } from '../store/segments/partition-store.js';
+import type { SlabPool } from '../store/segments/slab-pool.js';
 import type { EntryHeader } from './entry-codec.js';
 import type { LogEntry } from './messages.js';
 import type { LooseShards } from './parity-shards.js';

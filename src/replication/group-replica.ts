@@ -7,8 +7,8 @@
  * Pure: time is an argument, and what is to be done is asked of the port.
  */
 import { assertNever } from '../base/assert.js';
-import type { Group, GroupMember } from '../cluster/cluster-map.js';
-import type { DataReport } from '../cluster/heartbeat.js';
+import type { Group, GroupMember } from '../cluster/map/cluster-map.js';
+import type { DataReport } from '../cluster/leases/heartbeat.js';
 import type { Append, DataMessage, DataShard, ShardReply } from './messages.js';
 import type { GroupHoldings } from './group-image.js';
 import { GroupRoles, type GroupRolesDeps } from './group-roles.js';

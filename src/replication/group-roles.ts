@@ -17,12 +17,12 @@ import {
   sameMember,
   type Group,
   type GroupMember,
-} from '../cluster/cluster-map.js';
+} from '../cluster/map/cluster-map.js';
 import type { ValuePacker } from '../compression/value-packer.js';
 import type { ErasureCodec } from '../erasure/erasure-codec.js';
-import type { KeyHash } from '../store/key-hash.js';
-import { STANDARD_LAYOUT, type SegmentLayout } from '../store/layout.js';
-import { PartitionStore } from '../store/partition-store.js';
+import type { KeyHash } from '../store/index/key-hash.js';
+import { STANDARD_LAYOUT, type SegmentLayout } from '../store/segments/layout.js';
+import { PartitionStore } from '../store/segments/partition-store.js';
 import type { DataShard, GroupPort } from './messages.js';
 import { costOfEntry, EMPTY_HEADER } from './entry-codec.js';
 import { type GroupHoldings, heldPositions, type LiveHoldings, type PartitionImage } from './group-image.js';

@@ -16,14 +16,14 @@ import { ByteWriter } from '../base/byte-writer.js';
 import { EMPTY_BYTES } from '../base/bytes.js';
 import { type Incarnation, isClusterId } from '../base/ids.js';
 import { readFormat, readIncarnation, readNodeId, writeList, writeNodeId } from '../cluster/field-codec.js';
-import { hashBytes } from '../store/byte-hash.js';
-import { FIRST_TAG, IndexCursor } from '../store/hash-index.js';
-import { seedOfCluster, SipKeyHash } from '../store/key-hash.js';
-import { type SegmentLayout, segmentOf } from '../store/layout.js';
-import { PartitionStore } from '../store/partition-store.js';
-import { factsOf } from '../store/segment-table.js';
-import type { Segment } from '../store/segment.js';
-import { Loan, type SlabPool } from '../store/slab-pool.js';
+import { hashBytes } from '../store/segments/byte-hash.js';
+import { FIRST_TAG, IndexCursor } from '../store/index/hash-index.js';
+import { seedOfCluster, SipKeyHash } from '../store/index/key-hash.js';
+import { type SegmentLayout, segmentOf } from '../store/segments/layout.js';
+import { PartitionStore } from '../store/segments/partition-store.js';
+import { factsOf } from '../store/segments/segment-table.js';
+import type { Segment } from '../store/segments/segment.js';
+import { Loan, type SlabPool } from '../store/segments/slab-pool.js';
 import { decodeHeader, encodeHeader } from './entry-codec.js';
 import {
   type CutName,

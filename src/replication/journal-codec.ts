@@ -19,7 +19,7 @@ import type { ByteWriter } from '../base/byte-writer.js';
 import { assertNever } from '../base/assert.js';
 import type { Incarnation } from '../base/ids.js';
 import { readFormat, readIncarnation, writeList } from '../cluster/field-codec.js';
-import { hashBytes } from '../store/byte-hash.js';
+import { hashBytes } from '../store/segments/byte-hash.js';
 import type { CutName, ImageHead } from './group-image.js';
 import { readHead, writeHead } from './image-codec.js';
 import type { LogEntry } from './messages.js';

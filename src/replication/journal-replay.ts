@@ -8,8 +8,8 @@
 import { assertNever } from '../base/assert.js';
 import { MalformedBytes } from '../base/byte-reader.js';
 import type { ErasureCodec } from '../erasure/erasure-codec.js';
-import { seedOfCluster, SipKeyHash } from '../store/key-hash.js';
-import { PartitionStore } from '../store/partition-store.js';
+import { seedOfCluster, SipKeyHash } from '../store/index/key-hash.js';
+import { PartitionStore } from '../store/segments/partition-store.js';
 import { EMPTY_HEADER } from './entry-codec.js';
 import { discard, heldPositions, type ImageHead, nameOf } from './group-image.js';
 import type { ImageMemory, ReadImage } from './image-codec.js';

@@ -8,7 +8,7 @@
  */
 import type { NodeId } from '../base/ids.js';
 import { LIMITS } from '../base/limits.js';
-import { type GroupMember, type JoiningMember, type PartitionName, sameMember } from '../cluster/cluster-map.js';
+import { type GroupMember, type JoiningMember, type PartitionName, sameMember } from '../cluster/map/cluster-map.js';
 import type { EntryHeader } from './entry-codec.js';
 import type { GroupPort, TransferKept, TransferTaken } from './messages.js';
 import type { PartitionState } from './partition-state.js';

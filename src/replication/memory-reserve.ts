@@ -7,10 +7,10 @@
  * shards, since a move may open a stripe that nobody else uses. Once for the node: the shards of one rebuild, and the blocks that
  * a fold, or a segment that grows, takes for a moment. And regions of the pool, since small blocks do not always fill them.
  */
-import { REGION_BYTES } from '../store/slab-pool.js';
-import type { ShardCounts } from '../cluster/places.js';
-import type { SegmentLayout } from '../store/layout.js';
-import { segmentCharge } from '../store/segment.js';
+import { REGION_BYTES } from '../store/segments/slab-pool.js';
+import type { ShardCounts } from '../cluster/placement/shard-counts.js';
+import type { SegmentLayout } from '../store/segments/layout.js';
+import { segmentCharge } from '../store/segments/segment.js';
 
 const UNITS_A_PARTITION = 2.5;
 const UNITS_A_PARITY = 2;

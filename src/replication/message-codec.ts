@@ -1,5 +1,5 @@
 /**
- * Data messages as bytes, one by one; turn-codec.ts puts those of a turn together.
+ * Data messages as bytes, one by one; batch-codec.ts puts those of a turn together.
  *
  *   message := kind(1 byte) fields        (numbers are varints, byte strings have their length before them)
  *
@@ -38,7 +38,7 @@ import {
 import type { Append, AppendReply, Contribution, DataMessage, DataShard, LogEntry, ShardReply } from './messages.js';
 import { type Pressure, PRESSURES } from './node-memory.js';
 
-/** Numbers on the wire; turn-codec.ts has two more. */
+/** Numbers on the wire; batch-codec.ts has two more. */
 const KINDS = {
   append: 0,
   'append-reply': 1,

@@ -4,9 +4,9 @@
  */
 import { assertNever } from '../base/assert.js';
 import type { NodeId } from '../base/ids.js';
-import type { PartitionName } from '../cluster/cluster-map.js';
-import type { HeadlessFragment } from '../store/fragments.js';
-import type { SegmentFacts, SegmentImage } from '../store/segment-table.js';
+import type { PartitionName } from '../cluster/map/cluster-map.js';
+import type { HeadlessFragment } from '../store/segments/fragments.js';
+import type { SegmentFacts, SegmentImage } from '../store/segments/segment-table.js';
 import type { Pressure } from './node-memory.js';
 
 /** One entry of a partition's log: what one request changed, cleaning and expiry on the way included. */

@@ -8,12 +8,12 @@
  * Invariant: held <= cap. Writes are admitted only while
  *   held + growth of open segments + grants + reserve <= cap,
  * so that what they set off always fits; the reserve is for what frees memory (memory-reserve.ts), and is never granted.
- * What the pool keeps idle is not held by anybody: it was in use before, within the cap, and is taken first (store/slab-pool.ts).
+ * What the pool keeps idle is not held by anybody: it was in use before, within the cap, and is taken first (store/segments/slab-pool.ts).
  */
 import { type BufferPool, withoutRecycling } from '../base/buffer-pool.js';
 import { LIMITS } from '../base/limits.js';
-import type { ShardCounts } from '../cluster/places.js';
-import type { SlabPool } from '../store/slab-pool.js';
+import type { ShardCounts } from '../cluster/placement/shard-counts.js';
+import type { SlabPool } from '../store/segments/slab-pool.js';
 import { type MemoryRules } from '../store/reclaim/memory-cap.js';
 import type { KeptSums } from './kept-sums.js';
 import {

@@ -12,11 +12,11 @@
  */
 import { assert } from '../base/assert.js';
 import type { ErasureCodec } from '../erasure/erasure-codec.js';
-import { hashBytes } from '../store/byte-hash.js';
-import type { SegmentLayout } from '../store/layout.js';
-import type { PartitionStore } from '../store/partition-store.js';
-import type { SegmentImage } from '../store/segment-table.js';
-import { type Block, clearBlock, type SlabPool } from '../store/slab-pool.js';
+import { hashBytes } from '../store/segments/byte-hash.js';
+import type { SegmentLayout } from '../store/segments/layout.js';
+import type { PartitionStore } from '../store/segments/partition-store.js';
+import type { SegmentImage } from '../store/segments/segment-table.js';
+import { type Block, clearBlock, type SlabPool } from '../store/segments/slab-pool.js';
 import { visitEntry } from './entry-codec.js';
 import type { Contribution, SegmentListing } from './messages.js';
 

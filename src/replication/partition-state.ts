@@ -6,10 +6,10 @@
  */
 import { assert } from '../base/assert.js';
 import { copyBytes } from '../base/bytes.js';
-import { type Location, segmentOf } from '../store/layout.js';
-import type { PartitionStore } from '../store/partition-store.js';
-import { RecordRefs } from '../store/record.js';
-import type { Head } from '../store/segment.js';
+import { type Location, segmentOf } from '../store/segments/layout.js';
+import type { PartitionStore } from '../store/segments/partition-store.js';
+import { RecordRefs } from '../store/segments/record.js';
+import type { Head } from '../store/segments/segment.js';
 import { type EntryHeader, type EntryVisitor, LOG_ENTRY_BYTES, visitEntry, VisitLists } from './entry-codec.js';
 import type { PartitionImage } from './group-image.js';
 import type { ParityFolds } from './parity-shards.js';

@@ -2,7 +2,7 @@
  * The other members of a partition as its primary sees them: how far each of them is, and what is sent to them.
  */
 import { LIMITS } from '../base/limits.js';
-import type { GroupMember, PartitionName } from '../cluster/cluster-map.js';
+import type { GroupMember, PartitionName } from '../cluster/map/cluster-map.js';
 import type { GroupPort, LogEntry } from './messages.js';
 import type { Pressure } from './node-memory.js';
 import type { PartitionLog } from './partition-log.js';

@@ -9,8 +9,8 @@
  * partition though its own node has enough (actors/ecc/local-groups.ts); as long as that gains anything, memory is coming back there.
  */
 import type { SharedMemory } from '../store/reclaim/memory-cap.js';
-import type { PartitionStore } from '../store/partition-store.js';
-import { segmentCharge } from '../store/segment.js';
+import type { PartitionStore } from '../store/segments/partition-store.js';
+import { segmentCharge } from '../store/segments/segment.js';
 import type { PeerProgress } from './peers.js';
 import { type NodeMemory, type Pressure, PRESSURES } from './node-memory.js';
 import type { ParityFolds } from './parity-shards.js';

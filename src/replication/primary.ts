@@ -13,9 +13,9 @@
 import { assert } from '../base/assert.js';
 import type { NodeId } from '../base/ids.js';
 import { LIMITS } from '../base/limits.js';
-import { sameMember, type GroupMember, type JoiningMember, type PartitionName } from '../cluster/cluster-map.js';
-import type { Declaration } from '../cluster/map-commands.js';
-import type { SegmentStore } from '../store/segment-store.js';
+import { sameMember, type GroupMember, type JoiningMember, type PartitionName } from '../cluster/map/cluster-map.js';
+import type { Declaration } from '../cluster/map/map-commands.js';
+import type { SegmentStore } from '../store/segments/segment-store.js';
 import { AppendSender, PeerProgress } from './peers.js';
 import { Learners } from './learners.js';
 import type { AppendReply, GroupPort, TransferKept, TransferTaken } from './messages.js';

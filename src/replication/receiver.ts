@@ -11,9 +11,9 @@
 import { assert } from '../base/assert.js';
 import type { NodeId } from '../base/ids.js';
 import { LIMITS } from '../base/limits.js';
-import { sameMember, type GroupMember, type PartitionName } from '../cluster/cluster-map.js';
-import type { PartitionStore } from '../store/partition-store.js';
-import { segmentCharge } from '../store/segment.js';
+import { sameMember, type GroupMember, type PartitionName } from '../cluster/map/cluster-map.js';
+import type { PartitionStore } from '../store/segments/partition-store.js';
+import { segmentCharge } from '../store/segments/segment.js';
 import { digestOfListings } from './transfer-codec.js';
 import type {
   Append,

@@ -6,13 +6,13 @@ import { assert } from '../base/assert.js';
 import type { BufferPool } from '../base/buffer-pool.js';
 import { LIMITS } from '../base/limits.js';
 import { ValuePacker } from '../compression/value-packer.js';
-import { decodeHeadValue } from '../store/fragments.js';
-import { type Location, offsetOf, segmentOf, STANDARD_LAYOUT } from '../store/layout.js';
-import type { LocationCommands, RemoveReason } from '../store/location-commands.js';
-import type { PartitionStore } from '../store/partition-store.js';
-import { isNumbered, RECORD_FRAGMENT, RECORD_HEAD, RecordRefs, RecordView } from '../store/record.js';
-import { SegmentStore } from '../store/segment-store.js';
-import { type Head, segmentCharge } from '../store/segment.js';
+import { decodeHeadValue } from '../store/segments/fragments.js';
+import { type Location, offsetOf, segmentOf, STANDARD_LAYOUT } from '../store/segments/layout.js';
+import type { LocationCommands, RemoveReason } from '../store/segments/location-commands.js';
+import type { PartitionStore } from '../store/segments/partition-store.js';
+import { isNumbered, RECORD_FRAGMENT, RECORD_HEAD, RecordRefs, RecordView } from '../store/segments/record.js';
+import { SegmentStore } from '../store/segments/segment-store.js';
+import { type Head, segmentCharge } from '../store/segments/segment.js';
 import {
   type EntryHeader,
   type EntryVisitor,

@@ -6,10 +6,10 @@
  * number and checksum. Numbers are used again while a node is away, so a number alone says nothing; a sealed segment never
  * changes, so the same checksum means the same bytes, whoever sealed them and whether or not that was ever committed.
  */
-import { hashBytes } from '../store/byte-hash.js';
-import { PAGE_BYTES } from '../store/layout.js';
-import type { PartitionStore } from '../store/partition-store.js';
-import type { SlabPool } from '../store/slab-pool.js';
+import { hashBytes } from '../store/segments/byte-hash.js';
+import { PAGE_BYTES } from '../store/segments/layout.js';
+import type { PartitionStore } from '../store/segments/partition-store.js';
+import type { SlabPool } from '../store/segments/slab-pool.js';
 import type { SegmentListing, TransferFacts } from './messages.js';
 import type { ParityShards } from './parity-shards.js';
 

@@ -3,11 +3,11 @@ import { assert } from '../base/assert.js';
 import { type ByteReader, MalformedBytes } from '../base/byte-reader.js';
 import type { ByteWriter } from '../base/byte-writer.js';
 import { LIMITS } from '../base/limits.js';
-import type { PartitionName } from '../cluster/cluster-map.js';
-import { hashWords } from '../store/byte-hash.js';
-import type { HeadlessFragment } from '../store/fragments.js';
-import { MAX_SEGMENTS, SPAN_BYTES, STANDARD_LAYOUT } from '../store/layout.js';
-import type { SegmentFacts, SegmentImage } from '../store/segment-table.js';
+import type { PartitionName } from '../cluster/map/cluster-map.js';
+import { hashWords } from '../store/segments/byte-hash.js';
+import type { HeadlessFragment } from '../store/segments/fragments.js';
+import { MAX_SEGMENTS, SPAN_BYTES, STANDARD_LAYOUT } from '../store/segments/layout.js';
+import type { SegmentFacts, SegmentImage } from '../store/segments/segment-table.js';
 import type { SegmentListing, TransferBegin, TransferFacts, TransferKept, TransferSegment } from './messages.js';
 
 /** Bytes that are computed on lie at multiples of this, so that they can be hashed and folded where they are. */

@@ -9,10 +9,10 @@
  * that index and then take the frame in.
  */
 import { LIMITS } from '../base/limits.js';
-import type { GroupMember, PartitionName } from '../cluster/cluster-map.js';
-import type { PartitionStore } from '../store/partition-store.js';
-import { copyOfSegment, factsOf, imageOf, type SegmentImage } from '../store/segment-table.js';
-import type { Segment } from '../store/segment.js';
+import type { GroupMember, PartitionName } from '../cluster/map/cluster-map.js';
+import type { PartitionStore } from '../store/segments/partition-store.js';
+import { copyOfSegment, factsOf, imageOf, type SegmentImage } from '../store/segments/segment-table.js';
+import type { Segment } from '../store/segments/segment.js';
 import { encodeHeader, type EntryHeader } from './entry-codec.js';
 import type {
   TransferBegin,

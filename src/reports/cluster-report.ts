@@ -1,5 +1,5 @@
 /** What is told of a cluster and its nodes: `dcache cluster status`, and whoever asks the Cluster service. */
-import type { MapReport } from '../cluster/map-report.js';
+import type { MapReport } from '../cluster/map/map-report.js';
 
 /** The numbers of one node; `up` false: it did not answer, and only ids and addresses are known. */
 export interface NodeReport {

@@ -1,6 +1,6 @@
 /** A user and a password as HTTP has them, in the header `authorization` (RFC 7617). gRPC has headers, too. */
 import { DcacheError } from '../base/errors.js';
-import { DEFAULT_USER } from '../cluster/users.js';
+import { DEFAULT_USER } from '../cluster/users/users.js';
 import { AuthContext, type Access, type Identity } from '../service/access.js';
 
 export interface BasicCall {

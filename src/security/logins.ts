@@ -8,7 +8,7 @@
 import { createHmac, randomBytes } from 'node:crypto';
 import { DcacheError } from '../base/errors.js';
 import type { Logger } from '../base/log.js';
-import type { User } from '../cluster/users.js';
+import type { User } from '../cluster/users/users.js';
 import type { Logins } from '../service/access.js';
 import { checkPassword } from './passwords.js';
 

@@ -4,7 +4,7 @@
  */
 import { randomBytes, scrypt, timingSafeEqual, type ScryptOptions } from 'node:crypto';
 import { DcacheError } from '../base/errors.js';
-import type { PasswordHash } from '../cluster/users.js';
+import type { PasswordHash } from '../cluster/users/users.js';
 
 /** Logarithm of scrypt's N. Hashes keep the one that they were made with, so it can be raised. */
 const COST = 14;

@@ -6,7 +6,7 @@
  * the state of the cluster is told to everybody meanwhile. Nodes of the cluster always may; whether a connection is one of a node, the port has found out.
  */
 import { DcacheError } from '../base/errors.js';
-import { DEFAULT_USER, hasRole, mayUseKey, type Role, type User, type Users } from '../cluster/users.js';
+import { DEFAULT_USER, hasRole, mayUseKey, type Role, type User, type Users } from '../cluster/users/users.js';
 import { nameOf } from '../store/databases.js';
 import { isWrite, type KvRequest } from '../store/requests.js';
 

@@ -1,9 +1,9 @@
 /** What can be asked of a cluster, and changed in it, at any of its nodes. Implemented by node/cluster-admin.ts. */
 import type { ScrubRun } from '../actors/data/data-plane.js';
-import type { GroupEpoch } from '../cluster/heartbeat.js';
-import type { GroupLossReport } from '../cluster/loss-report.js';
-import type { MapReport } from '../cluster/map-report.js';
-import type { User, UserChange } from '../cluster/users.js';
+import type { GroupEpoch } from '../cluster/leases/heartbeat.js';
+import type { GroupLossReport } from '../cluster/loss/loss-report.js';
+import type { MapReport } from '../cluster/map/map-report.js';
+import type { User, UserChange } from '../cluster/users/users.js';
 import type { NodeActivity } from '../reports/activity/node-activity.js';
 import type { ClusterReport, NodeReport } from '../reports/cluster-report.js';
 

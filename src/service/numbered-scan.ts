@@ -7,9 +7,9 @@
  * Any other number is a place as well, where a page begins; one behind the last partition is the end.
  */
 import { EMPTY_BYTES } from '../base/bytes.js';
-import { decodePosition, encodePosition } from '../store/scan-cursor.js';
+import { decodePosition, encodePosition } from '../store/scan/scan-cursor.js';
 import type { ScanEntry } from '../store/requests.js';
-import type { ScanReply, ScanRequest } from '../store/scan-page.js';
+import type { ScanReply, ScanRequest } from '../store/scan/scan-page.js';
 
 const TAGS = 2 ** 32;
 const LOWEST_TAG = -(2 ** 31);

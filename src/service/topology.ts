@@ -1,8 +1,8 @@
 /** Where clients can send their requests, by what the data plane of this node knows. */
 import type { DataPlane } from '../actors/data/data-plane.js';
 import type { Mode } from '../base/ids.js';
-import { EMPTY_MAP, primaryOf } from '../cluster/cluster-map.js';
-import { reportMap, type MapReport } from '../cluster/map-report.js';
+import { EMPTY_MAP, primaryOf } from '../cluster/map/cluster-map.js';
+import { reportMap, type MapReport } from '../cluster/map/map-report.js';
 import { partitionOfSlot, slotOf } from '../cluster/slots.js';
 
 /** Where a client can send its requests. Addresses are host:port of client ports. */

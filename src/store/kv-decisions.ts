@@ -17,7 +17,7 @@ import { bucketsFor } from './hashes/hash-answers.js';
 import { type HashDraft, stepsFor } from './hashes/hash-draft.js';
 import { editHash, renameHash } from './hashes/hash-edits.js';
 import { bucketBytesFor } from './hashes/hash-store.js';
-import type { ValueWrite } from './logged-writes.js';
+import type { ValueWrite } from './log/logged-writes.js';
 import {
   type KeyReply,
   type KeyRequest,
@@ -30,9 +30,9 @@ import {
   type WriteRequest,
   wrongTypeError,
 } from './requests.js';
-import { scanPage } from './scan-page.js';
-import type { SegmentStore } from './segment-store.js';
-import type { FragmentRun } from './values.js';
+import { scanPage } from './scan/scan-page.js';
+import type { SegmentStore } from './segments/segment-store.js';
+import type { FragmentRun } from './segments/values.js';
 
 export interface DecisionDeps {
   /** The store now: it may be replaced between two calls. */

@@ -3,10 +3,10 @@
  * written meanwhile ahead of where it stands go as well, those behind it stay; each was written while the flush was under way.
  */
 import { ALL_DATABASES, databaseOf } from './databases.js';
-import { IndexCursor } from './hash-index.js';
-import { segmentOf } from './layout.js';
-import { beginsKey, RECORD_HASH_HEAD, RecordView } from './record.js';
-import type { SegmentStore } from './segment-store.js';
+import { IndexCursor } from './index/hash-index.js';
+import { segmentOf } from './segments/layout.js';
+import { beginsKey, RECORD_HASH_HEAD, RecordView } from './segments/record.js';
+import type { SegmentStore } from './segments/segment-store.js';
 import { neededFor } from './segments-needed.js';
 
 export interface RemovedKeys {

@@ -69,7 +69,7 @@ export type HashChange =
     | { readonly type: 'add'; readonly name: Uint8Array; readonly delta: string }
     /** Sets `fields` and removes `names` of a collection that is there. None begins with it: some pages of one that was just evicted would be nonsense. */
     | { readonly type: 'edit'; readonly fields: readonly Field[]; readonly names: readonly Uint8Array[] }
-    /** The key gets the collection of `from`, which ends, in place of what it has. Like `edit` it comes of drafts only (draft-store.ts), never from clients. */
+    /** The key gets the collection of `from`, which ends, in place of what it has. Like `edit` it comes of drafts only (transaction-overlay.ts), never from clients. */
     | { readonly type: 'rename'; readonly from: Uint8Array }
   ) &
     OfCollection;

@@ -1,5 +1,5 @@
 /** Scripts as those know them who decide requests. What they are written in is the business of redis/scripts/. */
-import type { ReadKey } from './draft-store.js';
+import type { ReadKey } from './overlay/transaction-overlay.js';
 import { concatBytes } from '../base/bytes.js';
 import { DcacheError } from '../base/errors.js';
 import type { KeyEvent, KeyRequest, KvRequest, Script, SeenKey } from './requests.js';

@@ -13,24 +13,24 @@ import { Fnv32 } from '../base/fnv.js';
 import { LIMITS } from '../base/limits.js';
 import { dictionaryOf, type ValuePacker } from '../compression/value-packer.js';
 import { ALL_DATABASES } from './databases.js';
-import { FIRST_TAG } from './hash-index.js';
-import { type HashSeed, seedOfCluster, SipKeyHash } from './key-hash.js';
+import { FIRST_TAG } from './index/hash-index.js';
+import { type HashSeed, seedOfCluster, SipKeyHash } from './index/key-hash.js';
 import { KvDecisions } from './kv-decisions.js';
-import type { SegmentLayout } from './layout.js';
-import type { LoggedWrite } from './logged-writes.js';
+import type { SegmentLayout } from './segments/layout.js';
+import type { LoggedWrite } from './log/logged-writes.js';
 import { type MemoryRules, sameRules } from './reclaim/memory-cap.js';
 import { removeKeys } from './remove-keys.js';
-import { storeRepacked } from './repacking.js';
+import { storeRepacked } from './segments/repacking.js';
 import type { KeyWrite, ReadReply, ReadRequest, Rejection, WriteReply, WriteRequest } from './requests.js';
-import { type KvState, SegmentKvRestore, SegmentKvSnapshot } from './segment-kv-snapshot.js';
-import { SegmentStore } from './segment-store.js';
-import { SEGMENT_OBJECT_BYTES } from './segment.js';
-import { SlabPool } from './slab-pool.js';
-import { cutSnapshot } from './snapshot.js';
-import { hashOfStore } from './state-hash.js';
+import { type KvState, SegmentKvRestore, SegmentKvSnapshot } from './snapshot/segment-kv-snapshot.js';
+import { SegmentStore } from './segments/segment-store.js';
+import { SEGMENT_OBJECT_BYTES } from './segments/segment.js';
+import { SlabPool } from './segments/slab-pool.js';
+import { cutSnapshot } from './snapshot/snapshot.js';
+import { hashOfStore } from './snapshot/state-hash.js';
 import type { KvStore, StoreRestore, StoreSnapshot, StoreStats } from './store.js';
-import { Uploads } from './uploads.js';
-import type { KeyEventBuffer } from './watch/key-news.js';
+import { Uploads } from './log/uploads.js';
+import type { KeyEventBuffer } from './watch/key-event-buffer.js';
 
 /** Layout and length of keys are for tests; a cluster has the standard ones, the same on every node. */
 export interface SegmentKvStoreOptions {

@@ -7,19 +7,19 @@
  * with a wrong one is dropped, and so needed.
  */
 import { LIMITS } from '../base/limits.js';
-import { decodeHeadValue } from './fragments.js';
-import { IndexCursor } from './hash-index.js';
-import { type Location, segmentOf } from './layout.js';
-import type { PartitionStore } from './partition-store.js';
-import { beginsKey, RECORD_HASH_HEAD, RECORD_HEAD, RecordView } from './record.js';
+import { decodeHeadValue } from './segments/fragments.js';
+import { IndexCursor } from './index/hash-index.js';
+import { type Location, segmentOf } from './segments/layout.js';
+import type { PartitionStore } from './segments/partition-store.js';
+import { beginsKey, RECORD_HASH_HEAD, RECORD_HEAD, RecordView } from './segments/record.js';
 import { changedBytes, namesOf } from './commands/change-hash.js';
 import { SIGNPOST } from './hashes/bucket-records.js';
 import { bucketsFor } from './hashes/hash-answers.js';
 import { neighbours, stepsFor } from './hashes/hash-draft.js';
 import { bucketBytesFor, StoredHash } from './hashes/hash-store.js';
 import type { HashChange, FieldQuery, KeyRequest, KvRequest, ReadRequest } from './requests.js';
-import { decodePosition } from './scan-cursor.js';
-import type { SegmentStore } from './segment-store.js';
+import { decodePosition } from './scan/scan-cursor.js';
+import type { SegmentStore } from './segments/segment-store.js';
 
 /** Segments that one page of a scan asks for, about: it reads ahead, since keys that follow each other lie anywhere. */
 const SEGMENTS_A_PAGE = 8;

@@ -6,7 +6,7 @@
  * run out by the log's time does not exist.
  */
 import type { MemoryRules } from './reclaim/memory-cap.js';
-import type { LoggedWrite } from './logged-writes.js';
+import type { LoggedWrite } from './log/logged-writes.js';
 import type { ReadReply, ReadRequest, WriteReply, WriteRequest } from './requests.js';
 
 /**

@@ -5,16 +5,16 @@
 import { LIMITS } from '../base/limits.js';
 import { keyCommandOf } from './commands/key-commands.js';
 import { growthBytes, valueSteps, withoutLastDeletes } from './commands/transaction.js';
-import { HEAD_VALUE_BYTES } from './fragments.js';
-import { RECORD_HEAD, RECORD_VALUE, recordBytes } from './record.js';
-import { segmentCharge } from './segment.js';
+import { HEAD_VALUE_BYTES } from './segments/fragments.js';
+import { RECORD_HEAD, RECORD_VALUE, recordBytes } from './segments/record.js';
+import { segmentCharge } from './segments/segment.js';
 import { applyChange, changedBytes } from './commands/change-hash.js';
 import { BucketMissing, type HashDraft, stepsFor } from './hashes/hash-draft.js';
 import { bucketBytesFor, type HashCost, NO_COST } from './hashes/hash-store.js';
 import { costOfRuns } from './commands/hash-runs.js';
 import type { KeyRequest, KeyWrite } from './requests.js';
-import type { SegmentStore } from './segment-store.js';
-import { MIN_FRAGMENT_BYTES, Values } from './values.js';
+import type { SegmentStore } from './segments/segment-store.js';
+import { MIN_FRAGMENT_BYTES, Values } from './segments/values.js';
 
 /** Entry, its objects and header; what is said of superseded records; entries of the index. */
 const FIXED_BYTES = 1024;

@@ -5,7 +5,7 @@
 import { createRequire } from 'node:module';
 import type * as Koffi from 'koffi';
 import { reasonOf } from '../base/errors.js';
-import type { SlabPages } from '../store/slab-pool.js';
+import type { SlabPages } from '../store/segments/slab-pool.js';
 
 /** From <sys/mman.h>. On macOS, MADV_DONTNEED frees nothing. */
 const RELEASE_ADVICE: Partial<Record<NodeJS.Platform, number>> = {

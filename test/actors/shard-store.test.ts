@@ -1,6 +1,6 @@
 /** The data sides of three nodes, RS(2,1), with real cores and stores, on virtual time. */
 import { beforeEach, describe, expect, test } from 'vitest';
-import type { ClusterMap } from '../../src/cluster/cluster-map.js';
+import type { ClusterMap } from '../../src/cluster/map/cluster-map.js';
 import { partitionOfSlot, slotOf } from '../../src/cluster/slots.js';
 import { DcacheError } from '../../src/base/errors.js';
 import { ALWAYS, FOREVER, type KvRequest } from '../../src/store/requests.js';

@@ -7,7 +7,7 @@
 import { cpus } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Redis } from 'ioredis';
-import { COMMANDS } from '../../src/redis/command-table.js';
+import { COMMANDS } from '../../src/redis/commands/command-table.js';
 import { Prng } from '../../src/base/prng.js';
 import { median } from '../../src/bench/measure/statistics.js';
 import { redisVersion, startRedisServers } from '../../src/bench/rivals/redis.js';

@@ -10,7 +10,7 @@ import { median } from '../../src/bench/measure/statistics.js';
 import { redisVersion, startRedisServers } from '../../src/bench/rivals/redis.js';
 import { describeMachine } from '../../src/bench/run/machine.js';
 import { untilStopped } from '../../src/bench/run/stop-signals.js';
-import { plainTable } from '../../src/cli/tables.js';
+import { plainTable } from '../../src/cli/tables/tables.js';
 import { killTogether } from './persist/kills.js';
 import { type LapResult, runLap } from './redis/lap.js';
 import { startDcache, type System } from './redis/systems.js';

@@ -13,7 +13,7 @@
 import { cpus } from 'node:os';
 import { resolve } from 'node:path';
 import { parseArgs } from 'node:util';
-import { plainTable } from '../../src/cli/tables.js';
+import { plainTable } from '../../src/cli/tables/tables.js';
 import { presentBytes } from '../../src/base/amounts.js';
 import { bufferCodec, DcacheClient } from '../../src/index.js';
 import { isFullyRedundant } from '../../src/cluster/redundancy.js';

@@ -15,7 +15,7 @@ import { parseAddress } from '../../src/base/address.js';
 import type { Mode } from '../../src/base/ids.js';
 import { makeTemporaryFolder, removeTemporaryFolder } from '../../src/bench/cluster/temporary-folder.js';
 import { median } from '../../src/bench/measure/statistics.js';
-import { plainTable } from '../../src/cli/tables.js';
+import { plainTable } from '../../src/cli/tables/tables.js';
 import { isFullyRedundant } from '../../src/cluster/redundancy.js';
 import { MASTER_NAME, startSentinel } from '../nemesis/programs/servers.js';
 import { ProcessCluster } from '../support/process-cluster.js';

@@ -8,7 +8,7 @@
 import Table from 'cli-table3';
 import { parseArgs } from 'node:util';
 import { ClientServer } from '../../src/grpc/client-server.js';
-import { LargeValueBudgets } from '../../src/grpc/session-uploads.js';
+import { LargeValueBudgets } from '../../src/grpc/session/session-uploads.js';
 import { NULL_LOGGER } from '../../src/base/log.js';
 import { median } from '../../src/bench/measure/statistics.js';
 import { bufferCodec, DcacheClient } from '../../src/index.js';

@@ -8,7 +8,7 @@ import { median } from '../../src/bench/measure/statistics.js';
 import { spawnSync } from 'node:child_process';
 import { cpus } from 'node:os';
 import { accountOf, SegmentKvStore } from '../../src/store/segment-kv-store.js';
-import { SipKeyHash } from '../../src/store/key-hash.js';
+import { SipKeyHash } from '../../src/store/index/key-hash.js';
 import { checkRequest } from '../../src/store/commands/commands.js';
 import {
   ALWAYS,
@@ -18,8 +18,8 @@ import {
   type ReadRequest,
   type WriteRequest,
 } from '../../src/store/requests.js';
-import { SegmentStore } from '../../src/store/segment-store.js';
-import { SnapshotLoader, cutSnapshot } from '../../src/store/snapshot.js';
+import { SegmentStore } from '../../src/store/segments/segment-store.js';
+import { SnapshotLoader, cutSnapshot } from '../../src/store/snapshot/snapshot.js';
 import { Prng } from '../../src/base/prng.js';
 
 type Row = Record<string, string | number>;

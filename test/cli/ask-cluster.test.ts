@@ -2,9 +2,9 @@
 import { expect, test } from 'vitest';
 import { ClientServer } from '../../src/grpc/client-server.js';
 import { addNode } from '../../src/grpc/cluster-client.js';
-import { LargeValueBudgets } from '../../src/grpc/session-uploads.js';
+import { LargeValueBudgets } from '../../src/grpc/session/session-uploads.js';
 import { NULL_LOGGER } from '../../src/base/log.js';
-import { portHint } from '../../src/cli/port-hint.js';
+import { portHint } from '../../src/cli/hints/port-hint.js';
 import { askCluster } from '../../src/cli/ask-cluster.js';
 import { FakeCache, NO_ADMIN } from '../support/fake-cache.js';
 

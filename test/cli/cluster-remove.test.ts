@@ -1,7 +1,7 @@
 /** `dcache cluster remove` at a node whose answers are made up. */
 import { afterEach, expect, test, vi } from 'vitest';
 import { ClientServer } from '../../src/grpc/client-server.js';
-import { LargeValueBudgets } from '../../src/grpc/session-uploads.js';
+import { LargeValueBudgets } from '../../src/grpc/session/session-uploads.js';
 import { DcacheError, type ErrorCode } from '../../src/base/errors.js';
 import { NULL_LOGGER } from '../../src/base/log.js';
 import ClusterRemove from '../../src/cli/commands/cluster/remove.js';

@@ -1,11 +1,11 @@
 import { describe, expect, test } from 'vitest';
 import type { ClusterReport, NodeReport } from '../../src/reports/cluster-report.js';
 import { faultToleranceOf, reportsLoss } from '../../src/reports/status/cluster-state.js';
-import { mapTable } from '../../src/cli/map-table.js';
-import { statusTable } from '../../src/cli/status-table.js';
+import { mapTable } from '../../src/cli/tables/map-table.js';
+import { statusTable } from '../../src/cli/tables/status-table.js';
 import { summary } from '../../src/reports/status/sentences.js';
-import { reportMap, type MapReport } from '../../src/cluster/map-report.js';
-import { EMPTY_MAP } from '../../src/cluster/cluster-map.js';
+import { reportMap, type MapReport } from '../../src/cluster/map/map-report.js';
+import { EMPTY_MAP } from '../../src/cluster/map/cluster-map.js';
 import { groupOf, life, newMap, node as nodeId } from '../cluster/some-maps.js';
 
 const CLUSTER_ID = '0123456789abcdef0123456789abcdef';

@@ -1,7 +1,7 @@
 /** Status reports of clusters of three nodes, for tests of what is shown of them. */
 import type { ClusterReport, EccNodeReport, NodeReport, TransferReport } from '../../src/reports/cluster-report.js';
-import type { ClusterMap } from '../../src/cluster/cluster-map.js';
-import { reportMap } from '../../src/cluster/map-report.js';
+import type { ClusterMap } from '../../src/cluster/map/cluster-map.js';
+import { reportMap } from '../../src/cluster/map/map-report.js';
 import { life } from '../cluster/some-maps.js';
 
 type Changes = Readonly<Record<number, Partial<NodeReport>>>;

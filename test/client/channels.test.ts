@@ -1,11 +1,11 @@
 /** `publish` and `subscribe` of the library, with real ports of nodes. */
 import { afterEach, expect, test } from 'vitest';
 import { ClientServer } from '../../src/grpc/client-server.js';
-import { LargeValueBudgets } from '../../src/grpc/session-uploads.js';
+import { LargeValueBudgets } from '../../src/grpc/session/session-uploads.js';
 import { NULL_LOGGER } from '../../src/base/log.js';
 import { DcacheClient } from '../../src/client/client.js';
 import { bufferCodec, jsonCodec } from '../../src/client/codec.js';
-import type { User } from '../../src/cluster/users.js';
+import type { User } from '../../src/cluster/users/users.js';
 import { Access } from '../../src/service/access.js';
 import { TopologyUpdates } from '../../src/service/topology.js';
 import { FakeCache, NO_ADMIN } from '../support/fake-cache.js';

@@ -1,7 +1,7 @@
 /** A client whose cluster has lost an address to another cluster. */
 import { afterEach, expect, test } from 'vitest';
 import { bondTo } from '../../src/grpc/cluster-bond.js';
-import { SessionClient } from '../../src/grpc/session-client.js';
+import { SessionClient } from '../../src/grpc/session/session-client.js';
 import { DcacheClient } from '../../src/index.js';
 import { FakeNode, mapAnswers } from '../support/fake-node.js';
 import { raftTopology } from '../support/topology.js';

@@ -8,7 +8,7 @@
  */
 import { assert } from '../../src/base/assert.js';
 import { Prng } from '../../src/base/prng.js';
-import { applyMapCommand, positionsToDeclare } from '../../src/cluster/apply-map-command.js';
+import { applyMapCommand, positionsToDeclare } from '../../src/cluster/map/apply-map-command.js';
 import {
   EMPTY_MAP,
   membersOf,
@@ -17,14 +17,14 @@ import {
   type ClusterMap,
   type Group,
   type GroupMember,
-} from '../../src/cluster/cluster-map.js';
+} from '../../src/cluster/map/cluster-map.js';
 import type { Code } from '../../src/cluster/code-layout.js';
-import { DEFAULT_ECC_TIMINGS as TIMINGS } from '../../src/cluster/ecc-timings.js';
-import type { DataReport, Heartbeat, HeartbeatReply } from '../../src/cluster/heartbeat.js';
-import { NodeObserver } from '../../src/cluster/node-observer.js';
-import { LeaseHolder, type LeaseGrant } from '../../src/cluster/lease-holder.js';
-import type { Declaration, MapCommand } from '../../src/cluster/map-commands.js';
-import { primaryRoles } from '../../src/cluster/observations.js';
+import { DEFAULT_ECC_TIMINGS as TIMINGS } from '../../src/cluster/leases/ecc-timings.js';
+import type { DataReport, Heartbeat, HeartbeatReply } from '../../src/cluster/leases/heartbeat.js';
+import { NodeObserver } from '../../src/cluster/map/node-observer.js';
+import { LeaseHolder, type LeaseGrant } from '../../src/cluster/leases/lease-holder.js';
+import type { Declaration, MapCommand } from '../../src/cluster/map/map-commands.js';
+import { primaryRoles } from '../../src/cluster/map/observations.js';
 import { life } from './some-maps.js';
 
 const STEP_MS = 10;

@@ -1,7 +1,7 @@
 /** Random commands, planned from the map as it is or as it was, keep what the fields of the map promise. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { applyMapCommand } from '../../src/cluster/apply-map-command.js';
+import { applyMapCommand } from '../../src/cluster/map/apply-map-command.js';
 import {
   inSyncMember,
   learnersOf,
@@ -12,8 +12,8 @@ import {
   roleIn,
   type ClusterMap,
   type Group,
-} from '../../src/cluster/cluster-map.js';
-import type { MapCommand } from '../../src/cluster/map-commands.js';
+} from '../../src/cluster/map/cluster-map.js';
+import type { MapCommand } from '../../src/cluster/map/map-commands.js';
 import { declared, groupOf, life, newMap } from './some-maps.js';
 
 const CODES = [

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { reportMap } from '../../src/cluster/map-report.js';
+import { reportMap } from '../../src/cluster/map/map-report.js';
 import {
   committedIn,
   isBack,

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import type { NodeId } from '../../src/base/ids.js';
-import { EMPTY_MAP, type ClusterMap, type Group } from '../../src/cluster/cluster-map.js';
-import { reportMap } from '../../src/cluster/map-report.js';
+import { EMPTY_MAP, type ClusterMap, type Group } from '../../src/cluster/map/cluster-map.js';
+import { reportMap } from '../../src/cluster/map/map-report.js';
 import { describeService, serviceState } from '../../src/cluster/service-state.js';
 import { life, newMap, nodes } from './some-maps.js';
 

@@ -2,7 +2,7 @@
 import fc from 'fast-check';
 import { InvariantViolation } from '../../src/base/assert.js';
 import type { Incarnation, NodeId } from '../../src/base/ids.js';
-import { applyMapCommand } from '../../src/cluster/apply-map-command.js';
+import { applyMapCommand } from '../../src/cluster/map/apply-map-command.js';
 import {
   EMPTY_MAP,
   LOSS_NOTICES,
@@ -10,9 +10,9 @@ import {
   type ClusterMap,
   type Group,
   type GroupMember,
-} from '../../src/cluster/cluster-map.js';
+} from '../../src/cluster/map/cluster-map.js';
 import { defaultGroups } from '../../src/cluster/default-layout.js';
-import type { AttributedDeclaration, MapCommand } from '../../src/cluster/map-commands.js';
+import type { AttributedDeclaration, MapCommand } from '../../src/cluster/map/map-commands.js';
 
 export const node = (number: number): NodeId => `n${number}` as NodeId;
 export const nodes = (count: number): NodeId[] => Array.from({ length: count }, (_, i) => node(i + 1));

@@ -1,9 +1,14 @@
 /** Members and speakers for tests. */
 import fc from 'fast-check';
 import type { ClusterId, NodeId, RaftId } from '../../src/base/ids.js';
-import type { Member, MemberCommand, Members } from '../../src/cluster/members.js';
+import type { Member, MemberCommand, Members } from '../../src/cluster/membership/members.js';
 import { NEWEST_CLUSTER_VERSION } from '../../src/cluster/cluster-version.js';
-import { foundersDigest, PEER_PROTOCOL, type Founder, type NodeIdentity } from '../../src/cluster/speaker.js';
+import {
+  foundersDigest,
+  PEER_PROTOCOL,
+  type Founder,
+  type NodeIdentity,
+} from '../../src/cluster/membership/node-identity.js';
 
 export const CLUSTER = '0123456789abcdef0123456789abcdef' as ClusterId;
 export const OTHER_CLUSTER = 'fedcba9876543210fedcba9876543210' as ClusterId;

@@ -1,12 +1,12 @@
 /** What a Raft leader of n nodes has observed, for tests: all nodes alive and well, with room for more, unless something is changed. */
 import type { NodeId } from '../../src/base/ids.js';
-import type { ClusterMap, GroupMember } from '../../src/cluster/cluster-map.js';
+import type { ClusterMap, GroupMember } from '../../src/cluster/map/cluster-map.js';
 import { NEWEST_CLUSTER_VERSION } from '../../src/cluster/cluster-version.js';
-import { DEFAULT_ECC_TIMINGS, withDrift } from '../../src/cluster/ecc-timings.js';
-import { EMPTY_REPORT, type DataReport, type Heartbeat } from '../../src/cluster/heartbeat.js';
-import type { MapCommand } from '../../src/cluster/map-commands.js';
-import { planMapChanges } from '../../src/cluster/map-planner.js';
-import type { NodeObservation, Observations } from '../../src/cluster/observations.js';
+import { DEFAULT_ECC_TIMINGS, withDrift } from '../../src/cluster/leases/ecc-timings.js';
+import { EMPTY_REPORT, type DataReport, type Heartbeat } from '../../src/cluster/leases/heartbeat.js';
+import type { MapCommand } from '../../src/cluster/map/map-commands.js';
+import { planMapChanges } from '../../src/cluster/map/map-planner.js';
+import type { NodeObservation, Observations } from '../../src/cluster/map/observations.js';
 import { life } from './some-maps.js';
 
 export const NOW = 100_000;

@@ -1,6 +1,6 @@
 /** Users for tests. */
 import fc from 'fast-check';
-import { ROLES, type PasswordHash, type User, type UserCommand, type Users } from '../../src/cluster/users.js';
+import { ROLES, type PasswordHash, type User, type UserCommand, type Users } from '../../src/cluster/users/users.js';
 
 /** Not of any password. */
 export function somePassword(fill = 7): PasswordHash {

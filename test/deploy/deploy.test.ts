@@ -4,7 +4,7 @@ import { Parser } from '@oclif/core';
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { parse, parseAllDocuments } from 'yaml';
 import { ROUTES } from '../../src/http/http-server.js';
-import { nodeFlags, nodeOptions } from '../../src/cli/node-flags.js';
+import { nodeFlags, nodeOptions } from '../../src/cli/flags/node-flags.js';
 import { type NodeConfig, resolveConfig } from '../../src/node/config.js';
 
 interface Service {

@@ -1,12 +1,12 @@
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import type { PeerHandler } from '../../src/actors/control/ports.js';
-import { PeerServer } from '../../src/grpc/peer-server.js';
-import { GrpcPeerTransport } from '../../src/grpc/peer-transport.js';
+import { PeerServer } from '../../src/grpc/peer/peer-server.js';
+import { GrpcPeerTransport } from '../../src/grpc/peer/peer-transport.js';
 import { DcacheError } from '../../src/base/errors.js';
 import type { NodeId } from '../../src/base/ids.js';
 import { NULL_LOGGER } from '../../src/base/log.js';
 import { NEWEST_CLUSTER_VERSION } from '../../src/cluster/cluster-version.js';
-import { PEER_PROTOCOL, type NodeIdentity } from '../../src/cluster/speaker.js';
+import { PEER_PROTOCOL, type NodeIdentity } from '../../src/cluster/membership/node-identity.js';
 import type { PeerMessage } from '../../src/raft/messages.js';
 import { EMPTY_CONF_STATE } from '../../src/raft/types.js';
 import { waitFor } from '../support/wait-for.js';

@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { DcacheError } from '../../src/base/errors.js';
 import { KvDefinition, SetRequest } from '../../src/grpc/generated/dcache/v1/kv.js';
 import { RaftDefinition } from '../../src/grpc/generated/dcache/v1/raft.js';
-import { EMPTY_RESPONSE } from '../../src/grpc/session-replies.js';
+import { EMPTY_RESPONSE } from '../../src/grpc/session/session-replies.js';
 import { decodeRequest, serviceDefinition } from '../../src/grpc/service-definition.js';
 
 const VALUE = new Uint8Array(1_000).fill(7);

@@ -2,8 +2,8 @@
 import { openCursor } from '../../src/service/sealed-cursor.js';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { ByteBudget } from '../../src/links/byte-budget.js';
-import { SessionClient } from '../../src/grpc/session-client.js';
-import { SessionUploads, LargeValueBudgets, type WholeUpload } from '../../src/grpc/session-uploads.js';
+import { SessionClient } from '../../src/grpc/session/session-client.js';
+import { SessionUploads, LargeValueBudgets, type WholeUpload } from '../../src/grpc/session/session-uploads.js';
 import { DcacheError } from '../../src/base/errors.js';
 import { LIMITS } from '../../src/base/limits.js';
 import { ALWAYS, FOREVER, type KvReply, type KvRequest } from '../../src/store/requests.js';

@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { ClientServer } from '../../src/grpc/client-server.js';
-import { LargeValueBudgets } from '../../src/grpc/session-uploads.js';
-import { SessionClient } from '../../src/grpc/session-client.js';
+import { LargeValueBudgets } from '../../src/grpc/session/session-uploads.js';
+import { SessionClient } from '../../src/grpc/session/session-client.js';
 import { DcacheError } from '../../src/base/errors.js';
 import { LIMITS } from '../../src/base/limits.js';
 import { NULL_LOGGER } from '../../src/base/log.js';

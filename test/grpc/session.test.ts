@@ -2,8 +2,8 @@
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import type { Topology } from '../../src/service/topology.js';
 import { ClientServer } from '../../src/grpc/client-server.js';
-import { LargeValueBudgets } from '../../src/grpc/session-uploads.js';
-import { SessionClient } from '../../src/grpc/session-client.js';
+import { LargeValueBudgets } from '../../src/grpc/session/session-uploads.js';
+import { SessionClient } from '../../src/grpc/session/session-client.js';
 import { DcacheError } from '../../src/base/errors.js';
 import { NULL_LOGGER } from '../../src/base/log.js';
 import { ALWAYS, FOREVER, type KvReply, type KvRequest } from '../../src/store/requests.js';

@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { ClientServer } from '../../src/grpc/client-server.js';
 import { listUsers, removeUser, setUser } from '../../src/grpc/cluster-client.js';
-import { LargeValueBudgets } from '../../src/grpc/session-uploads.js';
+import { LargeValueBudgets } from '../../src/grpc/session/session-uploads.js';
 import { readUserSetting, writeUserSetting } from '../../src/grpc/user-messages.js';
 import { NULL_LOGGER } from '../../src/base/log.js';
 import { reportUser, type UserSetting } from '../../src/service/cluster-admin.js';

@@ -10,7 +10,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import type { LinkCondition } from '../../src/bench/cluster/link-flow.js';
 import type { ClusterNetwork } from '../../src/bench/cluster/network.js';
-import type { NodeAddresses } from '../../src/bench/cluster/node-place.js';
+import type { NodeAddresses } from '../../src/bench/cluster/node-addresses.js';
 import { NodeProcess } from '../../src/bench/cluster/node-process.js';
 import { until } from '../support/until.js';
 import type { FaultKind } from './faults.js';

@@ -1,7 +1,7 @@
 /** When a node returns memory, on a clock of the test's own. */
 import { beforeEach, expect, test } from 'vitest';
 import { ProcessMemory } from '../../src/node/process-memory.js';
-import { REGION_BYTES } from '../../src/store/slab-pool.js';
+import { REGION_BYTES } from '../../src/store/segments/slab-pool.js';
 
 const MIB = 1024 ** 2;
 const [BUSY, IDLE] = [0.5, 0.03];

@@ -22,7 +22,7 @@ import { encodeAny, encodeValues, pageOf } from '../../src/store/hashes/hash-ans
 import { encodeInteger } from '../../src/store/number-values.js';
 import { MapStoreRestore, MapStoreSnapshot, type MapRecord, type MapStoreState } from './map-store-snapshot.js';
 import { NO_CAP, type MemoryRules } from '../../src/store/reclaim/memory-cap.js';
-import { UPLOAD_GONE, type LoggedWrite } from '../../src/store/logged-writes.js';
+import { UPLOAD_GONE, type LoggedWrite } from '../../src/store/log/logged-writes.js';
 import {
   isWrite,
   type KeyReply,

@@ -3,9 +3,9 @@
  * tag whatever is written, moved or restarted meanwhile, so a key that is there throughout is returned exactly once. All
  * keys of one tag fall in one page.
  */
-import { IndexCursor } from '../../src/store/hash-index.js';
-import { RECORD_FRAGMENT, type RecordView } from '../../src/store/record.js';
-import type { SegmentStore } from '../../src/store/segment-store.js';
+import { IndexCursor } from '../../src/store/index/hash-index.js';
+import { RECORD_FRAGMENT, type RecordView } from '../../src/store/segments/record.js';
+import type { SegmentStore } from '../../src/store/segments/segment-store.js';
 
 /** Every tag up to this one has been walked; good for stores with the same hash seed only. */
 export type ScanCursor = number;

@@ -1,6 +1,6 @@
 /** Machines whose clocks are set, or stand still together with the machine. */
 import { describe, expect, test } from 'vitest';
-import { CLOCK_TOLERANCE_MS } from '../../src/store/log-clock.js';
+import { CLOCK_TOLERANCE_MS } from '../../src/store/log/log-clock.js';
 import { CAN_SET_CLOCKS, NodeClocks } from '../support/node-clocks.js';
 import type { ClusterShape, NodeFlags } from '../support/process-cluster.js';
 import { RedisSocket } from '../support/redis-socket.js';

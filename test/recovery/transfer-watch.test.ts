@@ -1,5 +1,5 @@
 import { beforeEach, describe, expect, test } from 'vitest';
-import type { ClusterMap } from '../../src/cluster/cluster-map.js';
+import type { ClusterMap } from '../../src/cluster/map/cluster-map.js';
 import { TransferWatch, type TransferProgress } from '../../src/recovery/transfer-watch.js';
 import { life, newMap } from '../cluster/some-maps.js';
 

@@ -1,6 +1,6 @@
 /** The replies of every command, byte for byte: but for ours.ts those of Redis 7.0.15, from which the scripts were made. */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { COMMANDS } from '../../src/redis/command-table.js';
+import { COMMANDS } from '../../src/redis/commands/command-table.js';
 import { WITNESSES } from '../../src/redis/scripts/command-events.js';
 import { testNearCache } from '../client/near/on-a-cluster.js';
 import type { ProcessCluster } from '../support/process-cluster.js';

@@ -1,6 +1,6 @@
 /** A bit has flipped in a sealed segment of a primary. */
 import { expect, test } from 'vitest';
-import { segmentOf } from '../../src/store/layout.js';
+import { segmentOf } from '../../src/store/segments/layout.js';
 import { recordedStore } from './entry-fixture.js';
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);

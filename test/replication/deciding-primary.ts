@@ -10,7 +10,7 @@ import {
   type Lifetime,
   type WriteReply,
 } from '../../src/store/requests.js';
-import type { SegmentStore } from '../../src/store/segment-store.js';
+import type { SegmentStore } from '../../src/store/segments/segment-store.js';
 import { bytes, patterned } from '../store/store-fixture.js';
 import type { RecordedStore } from './entry-fixture.js';
 

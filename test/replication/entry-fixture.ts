@@ -2,11 +2,11 @@
 import { headerOf, type EntryHeader } from '../../src/replication/entry-codec.js';
 import { EntryApplier, type ApplyHooks } from '../../src/replication/partition-state.js';
 import { EntryRecorder } from '../../src/replication/recorded-store.js';
-import { type KeyHash, SipKeyHash } from '../../src/store/key-hash.js';
-import { PartitionStore } from '../../src/store/partition-store.js';
-import { SegmentStore } from '../../src/store/segment-store.js';
-import type { SegmentStoreOptions } from '../../src/store/store-options.js';
-import { SlabPool } from '../../src/store/slab-pool.js';
+import { type KeyHash, SipKeyHash } from '../../src/store/index/key-hash.js';
+import { PartitionStore } from '../../src/store/segments/partition-store.js';
+import { SegmentStore } from '../../src/store/segments/segment-store.js';
+import type { SegmentStoreOptions } from '../../src/store/segments/store-options.js';
+import { SlabPool } from '../../src/store/segments/slab-pool.js';
 import { SEED, SMALL_LAYOUT, SMALL_MAX_KEY_BYTES } from '../store/store-fixture.js';
 
 export const HASH: KeyHash = new SipKeyHash(SEED);

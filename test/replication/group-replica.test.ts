@@ -4,7 +4,7 @@ import type { Append } from '../../src/replication/messages.js';
 import { erasureCode } from '../../src/erasure/erasure-code.js';
 import { ErasureCodec } from '../../src/erasure/erasure-codec.js';
 import { loopKernel } from '../../src/erasure/xor-kernel.js';
-import { SipKeyHash, seedOfCluster } from '../../src/store/key-hash.js';
+import { SipKeyHash, seedOfCluster } from '../../src/store/index/key-hash.js';
 import { runs } from '../support/effort.js';
 import { unlimitedMemory } from '../support/unlimited-memory.js';
 import { applyAll, groupOf, life, newMap } from '../cluster/some-maps.js';

@@ -7,7 +7,7 @@
  * This is the course of things: what happens next, and who is told. What the parts of it are and what has to hold is in group-world/.
  */
 import { Prng } from '../../src/base/prng.js';
-import type { Group } from '../../src/cluster/cluster-map.js';
+import type { Group } from '../../src/cluster/map/cluster-map.js';
 import { ErasureCodec } from '../../src/erasure/erasure-codec.js';
 import { erasureCode } from '../../src/erasure/erasure-code.js';
 import { loopKernel } from '../../src/erasure/xor-kernel.js';

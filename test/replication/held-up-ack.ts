@@ -12,9 +12,9 @@ import type { PartitionState } from '../../src/replication/partition-state.js';
 import { Primary } from '../../src/replication/primary.js';
 import { RecordedStore } from '../../src/replication/recorded-store.js';
 import { TransferPace } from '../../src/replication/transfer-pace.js';
-import { SipKeyHash } from '../../src/store/key-hash.js';
-import { STANDARD_LAYOUT } from '../../src/store/layout.js';
-import { PartitionStore } from '../../src/store/partition-store.js';
+import { SipKeyHash } from '../../src/store/index/key-hash.js';
+import { STANDARD_LAYOUT } from '../../src/store/segments/layout.js';
+import { PartitionStore } from '../../src/store/segments/partition-store.js';
 import { unlimitedMemory } from '../support/unlimited-memory.js';
 import { recordingPort } from './recording-port.js';
 

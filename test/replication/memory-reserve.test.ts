@@ -3,8 +3,8 @@ import { checkCode } from '../../src/cluster/code-layout.js';
 import { minMemoryLimitBytes, mostPlaces, reserveBytes, type NodeShape } from '../../src/replication/memory-reserve.js';
 import { KeptSums } from '../../src/replication/kept-sums.js';
 import { NodeMemory } from '../../src/replication/node-memory.js';
-import { SegmentLayout, STANDARD_LAYOUT } from '../../src/store/layout.js';
-import { SlabPool } from '../../src/store/slab-pool.js';
+import { SegmentLayout, STANDARD_LAYOUT } from '../../src/store/segments/layout.js';
+import { SlabPool } from '../../src/store/segments/slab-pool.js';
 
 const KIB = 1024;
 const GIB = 1024 ** 3;

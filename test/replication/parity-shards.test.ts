@@ -3,8 +3,8 @@ import { ErasureCodec } from '../../src/erasure/erasure-codec.js';
 import { erasureCode } from '../../src/erasure/erasure-code.js';
 import { loopKernel } from '../../src/erasure/xor-kernel.js';
 import { ParityShards } from '../../src/replication/parity-shards.js';
-import { hashBytes } from '../../src/store/byte-hash.js';
-import { SlabPool } from '../../src/store/slab-pool.js';
+import { hashBytes } from '../../src/store/segments/byte-hash.js';
+import { SlabPool } from '../../src/store/segments/slab-pool.js';
 import { patterned, SMALL_LAYOUT } from '../store/store-fixture.js';
 
 const codec = new ErasureCodec(erasureCode(3, 2), loopKernel);

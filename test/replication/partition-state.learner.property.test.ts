@@ -2,9 +2,9 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { EntryApplier, type ApplyHooks } from '../../src/replication/partition-state.js';
-import type { PartitionStore } from '../../src/store/partition-store.js';
-import { copyOfSegment, type SegmentImage } from '../../src/store/segment-table.js';
-import { hashOfPartition } from '../../src/store/state-hash.js';
+import type { PartitionStore } from '../../src/store/segments/partition-store.js';
+import { copyOfSegment, type SegmentImage } from '../../src/store/segments/segment-table.js';
+import { hashOfPartition } from '../../src/store/snapshot/state-hash.js';
 import { collidingHash } from '../store/store-fixture.js';
 import { DecidingPrimary, steps } from './deciding-primary.js';
 import { emptyPartition, HASH, recordedStore } from './entry-fixture.js';

@@ -1,7 +1,7 @@
 import { unlimitedMemory } from '../support/unlimited-memory.js';
 import { beforeEach, describe, expect, test } from 'vitest';
 import type { Incarnation, NodeId } from '../../src/base/ids.js';
-import type { GroupMember } from '../../src/cluster/cluster-map.js';
+import type { GroupMember } from '../../src/cluster/map/cluster-map.js';
 import { KeptSums } from '../../src/replication/kept-sums.js';
 import type { Append, AppendReply } from '../../src/replication/messages.js';
 import { EMPTY_HEADER } from '../../src/replication/entry-codec.js';
@@ -11,10 +11,10 @@ import type { PartitionState } from '../../src/replication/partition-state.js';
 import { Primary } from '../../src/replication/primary.js';
 import { TransferPace } from '../../src/replication/transfer-pace.js';
 import { RecordedStore } from '../../src/replication/recorded-store.js';
-import { SipKeyHash } from '../../src/store/key-hash.js';
-import { STANDARD_LAYOUT } from '../../src/store/layout.js';
-import { PartitionStore } from '../../src/store/partition-store.js';
-import { SlabPool } from '../../src/store/slab-pool.js';
+import { SipKeyHash } from '../../src/store/index/key-hash.js';
+import { STANDARD_LAYOUT } from '../../src/store/segments/layout.js';
+import { PartitionStore } from '../../src/store/segments/partition-store.js';
+import { SlabPool } from '../../src/store/segments/slab-pool.js';
 import { playHeldUpAck } from './held-up-ack.js';
 import { type Effect, recordingPort } from './recording-port.js';
 

@@ -2,9 +2,9 @@
 import { expect, test } from 'vitest';
 import { EntryRecorder, undoEntry } from '../../src/replication/recorded-store.js';
 import { headerOf } from '../../src/replication/entry-codec.js';
-import type { PartitionStore } from '../../src/store/partition-store.js';
-import { segmentOf } from '../../src/store/layout.js';
-import { SegmentStore } from '../../src/store/segment-store.js';
+import type { PartitionStore } from '../../src/store/segments/partition-store.js';
+import { segmentOf } from '../../src/store/segments/layout.js';
+import { SegmentStore } from '../../src/store/segments/segment-store.js';
 import { apply, emptyPartition } from './entry-fixture.js';
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);

@@ -2,7 +2,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { undoEntry } from '../../src/replication/recorded-store.js';
-import { hashOfPartition } from '../../src/store/state-hash.js';
+import { hashOfPartition } from '../../src/store/snapshot/state-hash.js';
 import { apply, emptyPartition, HASH, recordedStore, type RecordedStore } from './entry-fixture.js';
 import { EMPTY_HEADER, type EntryHeader } from '../../src/replication/entry-codec.js';
 import { bytes, collidingHash, patterned } from '../store/store-fixture.js';

@@ -5,11 +5,11 @@ import { loopKernel } from '../../src/erasure/xor-kernel.js';
 import { ReusableShards, SegmentCandidates } from '../../src/replication/reusable-segments.js';
 import type { SegmentListing, TransferFacts } from '../../src/replication/messages.js';
 import { ParityShards } from '../../src/replication/parity-shards.js';
-import { hashBytes } from '../../src/store/byte-hash.js';
-import type { PartitionStore } from '../../src/store/partition-store.js';
-import { copyOfSegment, factsOf } from '../../src/store/segment-table.js';
-import { SlabPool } from '../../src/store/slab-pool.js';
-import { hashOfPartition } from '../../src/store/state-hash.js';
+import { hashBytes } from '../../src/store/segments/byte-hash.js';
+import type { PartitionStore } from '../../src/store/segments/partition-store.js';
+import { copyOfSegment, factsOf } from '../../src/store/segments/segment-table.js';
+import { SlabPool } from '../../src/store/segments/slab-pool.js';
+import { hashOfPartition } from '../../src/store/snapshot/state-hash.js';
 import { SMALL_LAYOUT } from '../store/store-fixture.js';
 import { emptyPartition, recordedStore } from './entry-fixture.js';
 

@@ -4,7 +4,7 @@ import { type JournalRecord, writeRecord } from '../../src/replication/journal-c
 import type { GroupImage } from '../../src/replication/group-image.js';
 import { EMPTY_HEADER } from '../../src/replication/entry-codec.js';
 import { SegmentCandidates } from '../../src/replication/reusable-segments.js';
-import { seedOfCluster, SipKeyHash } from '../../src/store/key-hash.js';
+import { seedOfCluster, SipKeyHash } from '../../src/store/index/key-hash.js';
 import { life } from '../cluster/some-maps.js';
 import { CLUSTER } from '../cluster/some-members.js';
 import { SMALL_LAYOUT } from '../store/store-fixture.js';

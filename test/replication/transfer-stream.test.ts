@@ -5,7 +5,7 @@ import type { TransferTaken } from '../../src/replication/messages.js';
 import { PartitionLog } from '../../src/replication/partition-log.js';
 import type { StreamFlow } from '../../src/replication/transfer-pace.js';
 import { TransferStream } from '../../src/replication/transfer-stream.js';
-import type { PartitionStore } from '../../src/store/partition-store.js';
+import type { PartitionStore } from '../../src/store/segments/partition-store.js';
 import { recordedStore } from './entry-fixture.js';
 
 const SEGMENTS = 60;

@@ -1,7 +1,7 @@
 /** Resident memory in `cluster status`, `top` and the dashboard's data, including clusters with nodes that do not report it. */
 import { describe, expect, test } from 'vitest';
-import { overviewTables } from '../../src/cli/overview-tables.js';
-import { statusTable } from '../../src/cli/status-table.js';
+import { overviewTables } from '../../src/cli/tables/overview-tables.js';
+import { statusTable } from '../../src/cli/tables/status-table.js';
 import type { ClusterReport } from '../../src/reports/cluster-report.js';
 import { overviewOf } from '../../src/reports/status/overview.js';
 import { clusterOf, DOWN } from '../cli/some-reports.js';

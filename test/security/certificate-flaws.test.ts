@@ -1,7 +1,7 @@
 /** Certificates that others refuse: who says why, and to whom. */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { GrpcPeerTransport } from '../../src/grpc/peer-transport.js';
-import { PeerServer } from '../../src/grpc/peer-server.js';
+import { GrpcPeerTransport } from '../../src/grpc/peer/peer-transport.js';
+import { PeerServer } from '../../src/grpc/peer/peer-server.js';
 import { flawOf } from '../../src/security/certificate-flaws.js';
 import { protect, type Security } from '../../src/security/node-security.js';
 import { NULL_LOGGER } from '../../src/base/log.js';

@@ -1,11 +1,11 @@
 /** Connections that stand while a node learns which users there are, or while these change. Programs say who they are once for each connection. */
 import { afterEach, describe, expect, test } from 'vitest';
 import { ClientServer } from '../../src/grpc/client-server.js';
-import { LargeValueBudgets } from '../../src/grpc/session-uploads.js';
+import { LargeValueBudgets } from '../../src/grpc/session/session-uploads.js';
 import { PasswordLogins } from '../../src/security/logins.js';
 import { hashPassword } from '../../src/security/passwords.js';
 import { NULL_LOGGER } from '../../src/base/log.js';
-import type { User } from '../../src/cluster/users.js';
+import type { User } from '../../src/cluster/users/users.js';
 import { DcacheClient } from '../../src/index.js';
 import { Access } from '../../src/service/access.js';
 import type { KvReply, KvRequest } from '../../src/store/requests.js';

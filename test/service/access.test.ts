@@ -4,7 +4,7 @@ import { PasswordLogins } from '../../src/security/logins.js';
 import { hashPassword } from '../../src/security/passwords.js';
 import { DcacheError } from '../../src/base/errors.js';
 import { NULL_LOGGER } from '../../src/base/log.js';
-import type { PasswordHash, Role, User } from '../../src/cluster/users.js';
+import type { PasswordHash, Role, User } from '../../src/cluster/users/users.js';
 import {
   Access,
   UNRESTRICTED_IDENTITY,

@@ -8,7 +8,7 @@ import { asDcacheError, DcacheError } from '../../src/base/errors.js';
 import type { Prng } from '../../src/base/prng.js';
 import { CLOCK_OFFSET_CLUSTER_VERSION } from '../../src/cluster/cluster-version.js';
 import type { Ask } from '../../src/service/ask.js';
-import { STANDARD_LAYOUT } from '../../src/store/layout.js';
+import { STANDARD_LAYOUT } from '../../src/store/segments/layout.js';
 import { isWrite, type KvReply, type KvRequest } from '../../src/store/requests.js';
 import { isScripted } from '../../src/store/scripts.js';
 import type { KvResult } from '../checker/kv-model.js';

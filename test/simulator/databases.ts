@@ -4,7 +4,7 @@
  * The copy is written before the source goes, whatever fails between: the value is always somewhere. A flush takes what was set before it, and nothing of
  * other databases.
  */
-import { inSteps } from '../../src/redis/rename-commands.js';
+import { inSteps } from '../../src/redis/commands/rename-commands.js';
 import { DcacheError } from '../../src/base/errors.js';
 import type { Prng } from '../../src/base/prng.js';
 import type { Ask, KvAnswer } from '../../src/service/ask.js';

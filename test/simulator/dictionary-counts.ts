@@ -1,5 +1,5 @@
 /** Dictionaries that came and went in a run, as the nodes were told. */
-import type { Dictionaries } from '../../src/cluster/dictionaries.js';
+import type { Dictionaries } from '../../src/cluster/dictionaries/dictionaries.js';
 
 export class DictionaryCounts {
   private made = 0;

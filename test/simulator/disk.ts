@@ -3,7 +3,7 @@
  * leaves all of it or nothing; a commit index that moves alone is not flushed and may be lost. What was written stays when
  * the process ends; `SimDisk` itself is replaced when the disk is lost.
  */
-import { decodeDescription } from '../../src/actors/control/snapshot-description.js';
+import { decodeDescription } from '../../src/actors/control/snapshots/snapshot-description.js';
 import { assert } from '../../src/base/assert.js';
 import type { LogBatch, LogIdentity, RaftLog } from '../../src/raft/log-store.js';
 import type { ConfState, Entry, HardState, LogGap, Snapshot, SnapshotMetadata } from '../../src/raft/types.js';

@@ -12,7 +12,7 @@ import type { Logger } from '../../src/base/log.js';
 import { NULL_METRICS } from '../../src/base/metrics.js';
 import type { Prng } from '../../src/base/prng.js';
 import type { NodeReport } from '../../src/cluster/discovery/directory.js';
-import type { Founder, NodeIdentity } from '../../src/cluster/speaker.js';
+import type { Founder, NodeIdentity } from '../../src/cluster/membership/node-identity.js';
 import type { ClusterView } from '../../src/cluster/view.js';
 import { RpcServer, type KvPlane } from '../../src/actors/rpc-server.js';
 import { TopologyUpdates, topologyOf } from '../../src/service/topology.js';

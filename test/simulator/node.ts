@@ -3,7 +3,7 @@ import { assert } from '../../src/base/assert.js';
 import type { NodeId } from '../../src/base/ids.js';
 import type { Prng } from '../../src/base/prng.js';
 import { NEWEST_CLUSTER_VERSION } from '../../src/cluster/cluster-version.js';
-import { foundersDigest, PEER_PROTOCOL, type Founder } from '../../src/cluster/speaker.js';
+import { foundersDigest, PEER_PROTOCOL, type Founder } from '../../src/cluster/membership/node-identity.js';
 import { WallClock } from './clock.js';
 import type { SimDisk } from './disk.js';
 import { Life, type LifeWorld } from './life.js';

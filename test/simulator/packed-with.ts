@@ -1,9 +1,9 @@
 /** With which dictionaries the values of a store are packed, as far as their bytes are there. */
 import { dictionaryOf } from '../../src/compression/value-packer.js';
-import { IndexCursor } from '../../src/store/hash-index.js';
-import { offsetOf, segmentOf } from '../../src/store/layout.js';
-import type { PartitionStore } from '../../src/store/partition-store.js';
-import { RECORD_PACKED, RecordView } from '../../src/store/record.js';
+import { IndexCursor } from '../../src/store/index/hash-index.js';
+import { offsetOf, segmentOf } from '../../src/store/segments/layout.js';
+import type { PartitionStore } from '../../src/store/segments/partition-store.js';
+import { RECORD_PACKED, RecordView } from '../../src/store/segments/record.js';
 
 const LOWEST_TAG = -(2 ** 31);
 

@@ -1,5 +1,5 @@
 /**
- * The PeerTransport of a simulated node. As the real one (grpc/peer-link.ts) it greets a peer before it sends, sends
+ * The PeerTransport of a simulated node. As the real one (grpc/peer/peer-link.ts) it greets a peer before it sends, sends
  * from then on to that life of that peer only, and begins again when the connection breaks; unlike the real one it may
  * lose, double and reorder what it sends, which Raft has to bear.
  */
@@ -8,7 +8,7 @@ import type { JoinAnswer, PeerAddress, PeerHandler, PeerTransport } from '../../
 import { DcacheError } from '../../src/base/errors.js';
 import type { Incarnation } from '../../src/base/ids.js';
 import type { Prng } from '../../src/base/prng.js';
-import type { NodeIdentity } from '../../src/cluster/speaker.js';
+import type { NodeIdentity } from '../../src/cluster/membership/node-identity.js';
 import { decodePeerMessage, encodePeerMessage } from '../../src/raft/message-codec.js';
 import type { PeerMessage, SnapshotMessage } from '../../src/raft/messages.js';
 import { call, type Party } from './call.js';

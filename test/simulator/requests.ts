@@ -1,5 +1,5 @@
 /**
- * Client requests over the simulated network, with the outcomes that the real session (grpc/session-client.ts)
+ * Client requests over the simulated network, with the outcomes that the real session (grpc/session/session-client.ts)
  * tells: until a request has left it is definitely not done; from then on a broken connection leaves a write unknown. Both ends look
  * whether they are of one cluster, as those of a session do.
  */

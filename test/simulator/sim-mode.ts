@@ -9,8 +9,8 @@ import type { ControlOptions, ControlDeps, ControlRequests } from '../../src/act
 import type { ControlEvent } from '../../src/actors/control/events.js';
 import type { DataPlane } from '../../src/actors/data/data-plane.js';
 import type { Prng } from '../../src/base/prng.js';
-import type { Heartbeat } from '../../src/cluster/heartbeat.js';
-import type { NodeIdentity } from '../../src/cluster/speaker.js';
+import type { Heartbeat } from '../../src/cluster/leases/heartbeat.js';
+import type { NodeIdentity } from '../../src/cluster/membership/node-identity.js';
 import type { MemoryRules } from '../../src/store/reclaim/memory-cap.js';
 import type { PeerMessage } from '../../src/raft/messages.js';
 import type { KeyWatch } from '../../src/store/watch/key-watch.js';

@@ -1,10 +1,10 @@
 /**
- * A snapshot on its way from node to node, piece by piece, as grpc/snapshot-stream.ts does it. When anything goes
+ * A snapshot on its way from node to node, piece by piece, as grpc/peer/snapshot-stream.ts does it. When anything goes
  * wrong, the receiver throws away what it has.
  */
 import type { PeerHandler, SnapshotReceiver } from '../../src/actors/control/ports.js';
 import { DcacheError } from '../../src/base/errors.js';
-import type { NodeIdentity } from '../../src/cluster/speaker.js';
+import type { NodeIdentity } from '../../src/cluster/membership/node-identity.js';
 import { decodePeerMessage, encodePeerMessage } from '../../src/raft/message-codec.js';
 import type { SnapshotMessage } from '../../src/raft/messages.js';
 import type { Party } from './call.js';

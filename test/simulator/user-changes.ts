@@ -1,6 +1,6 @@
 /** In every other run somebody changes the users now and then, while things go wrong. */
 import type { ControlActor } from '../../src/actors/control/control-actor.js';
-import { ROLES, type UserChange } from '../../src/cluster/users.js';
+import { ROLES, type UserChange } from '../../src/cluster/users/users.js';
 import { atLeader, pause, reportDefect } from './administrator.js';
 import type { World } from './world.js';
 

@@ -5,8 +5,8 @@
 import { ENTRY_KIND } from '../../src/base/entry-kind.js';
 import { toHex } from '../../src/base/bytes.js';
 import type { ControlEvent } from '../../src/actors/control/events.js';
-import { decodeUserCommand, encodeUsers } from '../../src/cluster/user-codec.js';
-import { applyUserCommand, NO_USERS, type Users } from '../../src/cluster/users.js';
+import { decodeUserCommand, encodeUsers } from '../../src/cluster/users/user-codec.js';
+import { applyUserCommand, NO_USERS, type Users } from '../../src/cluster/users/users.js';
 import type { Entry } from '../../src/raft/types.js';
 
 const textOf = (users: Users): string => toHex(encodeUsers(users));

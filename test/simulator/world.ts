@@ -3,7 +3,7 @@ import type { NodeId } from '../../src/base/ids.js';
 import { NULL_LOGGER, type Logger } from '../../src/base/log.js';
 import { Prng } from '../../src/base/prng.js';
 import { defaultFounders } from '../../src/cluster/default-layout.js';
-import type { Founder } from '../../src/cluster/speaker.js';
+import type { Founder } from '../../src/cluster/membership/node-identity.js';
 import type { ControlMessage } from '../../src/actors/control/control-message.js';
 import type { ControlEvent } from '../../src/actors/control/events.js';
 import type { PeerMessage, SnapshotMessage } from '../../src/raft/messages.js';

@@ -1,12 +1,12 @@
 /** What ends in a store that may be without the bytes of sealed segments, as at an acting primary. */
 import { beforeEach, describe, expect, test } from 'vitest';
 import { editHash } from '../../src/store/hashes/hash-edits.js';
-import { NO_STRIPE } from '../../src/store/segment.js';
-import { seedOfCluster, SipKeyHash } from '../../src/store/key-hash.js';
-import { FIRST_TAG } from '../../src/store/hash-index.js';
+import { NO_STRIPE } from '../../src/store/segments/segment.js';
+import { seedOfCluster, SipKeyHash } from '../../src/store/index/key-hash.js';
+import { FIRST_TAG } from '../../src/store/index/hash-index.js';
 import { neededFor } from '../../src/store/segments-needed.js';
 import { removeKeys } from '../../src/store/remove-keys.js';
-import { SegmentStore } from '../../src/store/segment-store.js';
+import { SegmentStore } from '../../src/store/segments/segment-store.js';
 
 const KEYS = 500;
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);

@@ -2,7 +2,7 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { Prng } from '../../src/base/prng.js';
 import { SCAN_END, SCAN_START, scan } from '../oracle/scan.js';
-import type { SegmentStore } from '../../src/store/segment-store.js';
+import type { SegmentStore } from '../../src/store/segments/segment-store.js';
 import { bytes, collidingHash, patterned, smallStore } from './store-fixture.js';
 
 const text = (key: Uint8Array): string => new TextDecoder().decode(key);

@@ -2,7 +2,7 @@
 import { beforeEach, expect, test } from 'vitest';
 import { dictionaryOf, ValuePacker } from '../../src/compression/value-packer.js';
 import type { KeyWrite } from '../../src/store/requests.js';
-import { RECORD_PACKED, RECORD_VALUE } from '../../src/store/record.js';
+import { RECORD_PACKED, RECORD_VALUE } from '../../src/store/segments/record.js';
 import { SegmentKvStore } from '../../src/store/segment-kv-store.js';
 import { bytes } from './store-fixture.js';
 

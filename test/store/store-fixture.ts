@@ -1,13 +1,13 @@
 /** Stores small enough that a few hundred writes seal, clean, fragment and evict. */
 import { bytesEqual } from '../../src/base/bytes.js';
-import { type HashSeed, type KeyHash, SipKeyHash } from '../../src/store/key-hash.js';
-import { SegmentLayout, offsetOf, segmentOf } from '../../src/store/layout.js';
-import type { LocationCommands } from '../../src/store/location-commands.js';
-import { PartitionStore } from '../../src/store/partition-store.js';
-import { type RecordRefs, RecordView } from '../../src/store/record.js';
-import { SegmentStore } from '../../src/store/segment-store.js';
-import type { SegmentStoreOptions } from '../../src/store/store-options.js';
-import { SlabPool } from '../../src/store/slab-pool.js';
+import { type HashSeed, type KeyHash, SipKeyHash } from '../../src/store/index/key-hash.js';
+import { SegmentLayout, offsetOf, segmentOf } from '../../src/store/segments/layout.js';
+import type { LocationCommands } from '../../src/store/segments/location-commands.js';
+import { PartitionStore } from '../../src/store/segments/partition-store.js';
+import { type RecordRefs, RecordView } from '../../src/store/segments/record.js';
+import { SegmentStore } from '../../src/store/segments/segment-store.js';
+import type { SegmentStoreOptions } from '../../src/store/segments/store-options.js';
+import { SlabPool } from '../../src/store/segments/slab-pool.js';
 
 export const SEED: HashSeed = { low: 0x1234abcd, high: 0x5eed5eed };
 

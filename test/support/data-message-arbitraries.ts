@@ -2,8 +2,8 @@
 import { PRESSURES } from '../../src/replication/node-memory.js';
 import fc from 'fast-check';
 import type { DataMessage, LogEntry, SegmentListing, ShardReply } from '../../src/replication/messages.js';
-import type { HeadlessFragment } from '../../src/store/fragments.js';
-import type { SegmentFacts, SegmentImage } from '../../src/store/segment-table.js';
+import type { HeadlessFragment } from '../../src/store/segments/fragments.js';
+import type { SegmentFacts, SegmentImage } from '../../src/store/segments/segment-table.js';
 
 const number = fc.oneof(fc.nat(300), fc.integer({ min: 0, max: Number.MAX_SAFE_INTEGER }));
 const int32 = fc.integer({ min: -(2 ** 31), max: 2 ** 31 - 1 });

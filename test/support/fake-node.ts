@@ -3,7 +3,7 @@ import type { ScrubRun } from '../../src/actors/data/data-plane.js';
 import type { Topology } from '../../src/service/topology.js';
 import { ClientServer } from '../../src/grpc/client-server.js';
 import { DcacheError } from '../../src/base/errors.js';
-import { LargeValueBudgets } from '../../src/grpc/session-uploads.js';
+import { LargeValueBudgets } from '../../src/grpc/session/session-uploads.js';
 import { NULL_LOGGER } from '../../src/base/log.js';
 import type { KvReply, KvRequest } from '../../src/store/requests.js';
 import { FakeCache, NO_ADMIN } from './fake-cache.js';

@@ -1,15 +1,15 @@
 /** The Redis port of a node whose cache a test makes up. */
-import type { RedisNode } from '../../src/redis/redis-client.js';
-import type { SlotOwners } from '../../src/redis/slot-owners.js';
+import type { RedisNode } from '../../src/redis/server/redis-client.js';
+import type { SlotOwners } from '../../src/redis/server/slot-owners.js';
 import { NodeScripts } from '../../src/redis/scripts/node-scripts.js';
-import { RedisServer } from '../../src/redis/redis-server.js';
+import { RedisServer } from '../../src/redis/server/redis-server.js';
 import { sentinelCommands } from '../../src/redis/sentinel/sentinel-commands.js';
 import type { Sentinel } from '../../src/redis/sentinel/sentinel.js';
 import { NULL_LOGGER } from '../../src/base/log.js';
 import type { RpcServer } from '../../src/actors/rpc-server.js';
 import type { Access } from '../../src/service/access.js';
 import { KeyWatch } from '../../src/store/watch/key-watch.js';
-import { Tunings } from '../../src/redis/tunings.js';
+import { Tunings } from '../../src/redis/commands/tunings.js';
 import { FakeCache } from './fake-cache.js';
 import { newPubSub } from './fake-pubsub.js';
 import { RedisSocket } from './redis-socket.js';

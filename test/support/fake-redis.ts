@@ -1,6 +1,6 @@
 /** A Redis that a test makes up: it has keys of any type, and answers as the test says where that matters. */
 import { createServer, type AddressInfo, type Server, type Socket } from 'node:net';
-import { RequestParser } from '../../src/redis/request-parser.js';
+import { RequestParser } from '../../src/redis/resp/request-parser.js';
 
 export interface FakeKey {
   /** As TYPE answers; a string if left out. */

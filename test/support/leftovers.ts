@@ -1,8 +1,8 @@
 /** I26: once nothing is due, every bucket of a store belongs to a key, and to one. */
 import { headOver } from '../../src/store/hashes/bucket-records.js';
 import { decodeHashHead } from '../../src/store/hashes/hash-head.js';
-import { RECORD_BUCKET, RECORD_HASH_HEAD, RECORD_LAZY_FREE, RecordView } from '../../src/store/record.js';
-import type { SegmentStore } from '../../src/store/segment-store.js';
+import { RECORD_BUCKET, RECORD_HASH_HEAD, RECORD_LAZY_FREE, RecordView } from '../../src/store/segments/record.js';
+import type { SegmentStore } from '../../src/store/segments/segment-store.js';
 
 /** What is left of collections that have ended, or lacks of those that have not; undefined: nothing. All segments are here, and none was ever lost. */
 export function leftoversIn({ partition, cap }: SegmentStore): string | undefined {

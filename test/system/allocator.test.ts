@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { SLAB_BYTES } from '../../src/store/slab-pool.js';
+import { SLAB_BYTES } from '../../src/store/segments/slab-pool.js';
 import { Allocator, loadAllocator } from '../../src/system/allocator.js';
 
 const PAGE = 16_384;

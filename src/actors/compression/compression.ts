@@ -8,14 +8,14 @@ import {
   type Dictionaries,
   type DictionaryCommand,
   NO_DICTIONARIES,
-} from '../../cluster/dictionaries.js';
-import { encodeDictionaryCommand } from '../../cluster/dictionary-codec.js';
+} from '../../cluster/dictionaries/dictionaries.js';
+import { encodeDictionaryCommand } from '../../cluster/dictionaries/dictionary-codec.js';
 import type { ClusterView } from '../../cluster/view.js';
 import type { Trial, TrialJob } from '../../compression/dictionary-trial.js';
 import { ValuePacker } from '../../compression/value-packer.js';
-import type { LoggedWrite } from '../../store/logged-writes.js';
-import { repacked, Repacking } from '../../store/repacking.js';
-import type { SegmentStore } from '../../store/segment-store.js';
+import type { LoggedWrite } from '../../store/log/logged-writes.js';
+import { repacked, Repacking } from '../../store/segments/repacking.js';
+import type { SegmentStore } from '../../store/segments/segment-store.js';
 import type { ControlRequests } from '../control/control-options.js';
 import type { Scheduler } from '../runtime/scheduler.js';
 import { DICTIONARY_TIMINGS, DictionaryMaker, type DictionaryTimings } from './dictionary-maker.js';
@@ -130,7 +130,7 @@ interface LoggedRepackingDeps {
 }
 
 /**
- * Repacking (store/repacking.ts) in raft mode: replicas hold equal bytes, so the leader proposes how values are stored anew, a few at a time, and when
+ * Repacking (store/segments/repacking.ts) in raft mode: replicas hold equal bytes, so the leader proposes how values are stored anew, a few at a time, and when
  * nothing needs an earlier dictionary any more, that it goes.
  */
 export class LoggedRepacking {

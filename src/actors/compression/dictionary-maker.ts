@@ -4,10 +4,10 @@
  */
 import { LIMITS } from '../../base/limits.js';
 import { errorFields, type Logger } from '../../base/log.js';
-import type { Dictionaries, DictionaryCommand } from '../../cluster/dictionaries.js';
+import type { Dictionaries, DictionaryCommand } from '../../cluster/dictionaries/dictionaries.js';
 import type { Trial, TrialJob } from '../../compression/dictionary-trial.js';
-import { sampleValues } from '../../store/sample-values.js';
-import type { SegmentStore } from '../../store/segment-store.js';
+import { sampleValues } from '../../store/segments/sample-values.js';
+import type { SegmentStore } from '../../store/segments/segment-store.js';
 import type { Scheduler } from '../runtime/scheduler.js';
 
 export interface DictionaryTimings {

@@ -4,21 +4,21 @@
  * history from which snapshots are described.
  */
 import { ENTRY_KIND } from '../../base/entry-kind.js';
-import { applyMapCommand } from '../../cluster/apply-map-command.js';
-import { type ClusterMap, EMPTY_MAP } from '../../cluster/cluster-map.js';
-import { applyDictionaryCommand, type Dictionaries, NO_DICTIONARIES } from '../../cluster/dictionaries.js';
-import { decodeDictionaryCommand } from '../../cluster/dictionary-codec.js';
-import { decodeMapCommand } from '../../cluster/map-codec.js';
-import { decodeUserCommand } from '../../cluster/user-codec.js';
-import { applyUserCommand, NO_USERS, type Users } from '../../cluster/users.js';
+import { applyMapCommand } from '../../cluster/map/apply-map-command.js';
+import { type ClusterMap, EMPTY_MAP } from '../../cluster/map/cluster-map.js';
+import { applyDictionaryCommand, type Dictionaries, NO_DICTIONARIES } from '../../cluster/dictionaries/dictionaries.js';
+import { decodeDictionaryCommand } from '../../cluster/dictionaries/dictionary-codec.js';
+import { decodeMapCommand } from '../../cluster/map/map-codec.js';
+import { decodeUserCommand } from '../../cluster/users/user-codec.js';
+import { applyUserCommand, NO_USERS, type Users } from '../../cluster/users/users.js';
 import type { ConfChangeV2 } from '../../raft/conf-change.js';
 import type { RaftLog } from '../../raft/log-store.js';
 import { type ConfState, EMPTY_CONF_STATE, type Entry, type Snapshot } from '../../raft/types.js';
-import type { ClusterIdentity } from './cluster-identity.js';
+import type { ClusterIdentity } from './membership/cluster-identity.js';
 import type { ControlEvent } from './events.js';
-import { MemberTable } from './member-table.js';
-import { decodeDescription } from './snapshot-description.js';
-import type { SnapshotKeeper } from './snapshot-keeper.js';
+import { MemberTable } from './membership/member-table.js';
+import { decodeDescription } from './snapshots/snapshot-description.js';
+import type { SnapshotKeeper } from './snapshots/snapshot-keeper.js';
 
 export interface ClusterStateDeps {
   readonly log: RaftLog;
@@ -120,7 +120,7 @@ export class ClusterState {
   }
 }
 
-/** The dictionaries as this node has applied them, fed from committed entries and snapshots. See cluster/dictionaries.ts. */
+/** The dictionaries as this node has applied them, fed from committed entries and snapshots. See cluster/dictionaries/dictionaries.ts. */
 class DictionaryTable {
   private dictionaries: Dictionaries = NO_DICTIONARIES;
 
@@ -166,7 +166,7 @@ export class MapTable {
   }
 }
 
-/** The users as this node has applied them, fed from committed entries and snapshots. See cluster/users.ts. */
+/** The users as this node has applied them, fed from committed entries and snapshots. See cluster/users/users.ts. */
 export class UserTable {
   private users: Users = NO_USERS;
   private index = 0;

@@ -1,6 +1,6 @@
 /**
  * The messages between control threads other than Raft's, and the encoding of cluster version 1, which has heartbeats only: one byte for
- * the kind, then the message. Later versions use protobuf (grpc/control-messages.ts).
+ * the kind, then the message. Later versions use protobuf (grpc/peer/control-messages.ts).
  */
 import { MalformedBytes } from '../../base/byte-reader.js';
 import type { DiscoveryMessage } from '../../cluster/discovery/directory.js';
@@ -9,8 +9,8 @@ import {
   decodeHeartbeatReply,
   encodeHeartbeat,
   encodeHeartbeatReply,
-} from '../../cluster/heartbeat-codec.js';
-import type { Heartbeat, HeartbeatReply } from '../../cluster/heartbeat.js';
+} from '../../cluster/leases/heartbeat-codec.js';
+import type { Heartbeat, HeartbeatReply } from '../../cluster/leases/heartbeat.js';
 
 export type ControlMessage = HeartbeatMessage | DiscoveryMessage;
 

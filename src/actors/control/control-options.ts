@@ -1,17 +1,17 @@
 /** What a control actor is given: its settings, the parts that connect it with the world, and its work from the main thread. */
 import { LIMITS } from '../../base/limits.js';
 import type { Logger } from '../../base/log.js';
-import type { EccTimings } from '../../cluster/ecc-timings.js';
-import type { SavedIncarnation } from '../../cluster/heartbeat.js';
-import type { LeaseGrant } from '../../cluster/lease-holder.js';
-import type { LossPolicy } from '../../cluster/losses.js';
-import type { Founder, NodeIdentity } from '../../cluster/speaker.js';
+import type { EccTimings } from '../../cluster/leases/ecc-timings.js';
+import type { SavedIncarnation } from '../../cluster/leases/heartbeat.js';
+import type { LeaseGrant } from '../../cluster/leases/lease-holder.js';
+import type { LossPolicy } from '../../cluster/loss/losses.js';
+import type { Founder, NodeIdentity } from '../../cluster/membership/node-identity.js';
 import type { RaftLog } from '../../raft/log-store.js';
 import type { SnapshotFiles } from '../data/snapshot-files.js';
 import { HANDED_OVER_BYTES, handOver } from '../runtime/hand-over.js';
 import type { Scheduler } from '../runtime/scheduler.js';
 import type { PeerTransport } from './ports.js';
-import type { SnapshotPolicy } from './snapshot-keeper.js';
+import type { SnapshotPolicy } from './snapshots/snapshot-keeper.js';
 
 export interface ControlTimings {
   readonly tickMs: number;
@@ -50,7 +50,7 @@ export interface EccOptions {
   readonly onLoss?: LossPolicy;
   /** How long a node is away until this node, while it leads, gives its places to others and takes its vote; 0 or left out: for ever. */
   readonly replaceAfterMs?: number;
-  /** What fails together with this node (cluster/zones.ts); empty if left out. */
+  /** What fails together with this node (cluster/placement/zones.ts); empty if left out. */
   readonly zone?: string;
   /** What heartbeats say of them until the main thread reports: a life that names none may lead to a cold start. */
   readonly resumes?: readonly SavedIncarnation[];

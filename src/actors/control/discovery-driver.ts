@@ -4,7 +4,7 @@ import { type DiscoveryView, NO_DISCOVERY, sameDiscoveryView } from '../../clust
 import { Discovery, type DiscoveryContext, type DiscoveryOptions } from '../../cluster/discovery/discovery.js';
 import type { PeerMessage } from '../../raft/messages.js';
 import type { RaftStateMachine } from '../raft-state-machine.js';
-import type { MemberTable } from './member-table.js';
+import type { MemberTable } from './membership/member-table.js';
 import type { ControlSender, PeerTransport } from './ports.js';
 
 export interface DiscoveryDriverDeps {

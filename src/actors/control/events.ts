@@ -1,11 +1,11 @@
 /** What the control actor tells its owner on the main thread, in the order in which it happened. Plain data. */
 import type { LabelsOf } from '../../base/metrics.js';
-import type { ClusterMap } from '../../cluster/cluster-map.js';
+import type { ClusterMap } from '../../cluster/map/cluster-map.js';
 import type { ClusterView } from '../../cluster/view.js';
-import type { GroupEpoch, UnavailableGroup } from '../../cluster/heartbeat.js';
-import type { Dictionaries } from '../../cluster/dictionaries.js';
+import type { GroupEpoch, UnavailableGroup } from '../../cluster/leases/heartbeat.js';
+import type { Dictionaries } from '../../cluster/dictionaries/dictionaries.js';
 import type { DiscoveryView } from '../../cluster/discovery/discovery-view.js';
-import type { Users } from '../../cluster/users.js';
+import type { Users } from '../../cluster/users/users.js';
 import type { DropReason, Refusal } from '../../raft/messages.js';
 import type { Entry } from '../../raft/types.js';
 import type { SnapshotFile } from '../data/snapshot-files.js';

@@ -7,12 +7,12 @@
  * nodes could be older before that than what its predecessor has confirmed.
  */
 import { DcacheError } from '../../base/errors.js';
-import { MAX_TIMEOUT_FACTOR } from '../../base/patience.js';
+import { MAX_TIMEOUT_FACTOR } from '../../base/adaptive-timeout.js';
 import type { Prng } from '../../base/prng.js';
-import type { DataReport } from '../../cluster/heartbeat.js';
-import { foundersAsMembers } from '../../cluster/members.js';
-import type { NodeIdentity } from '../../cluster/speaker.js';
-import type { Users } from '../../cluster/users.js';
+import type { DataReport } from '../../cluster/leases/heartbeat.js';
+import { foundersAsMembers } from '../../cluster/membership/members.js';
+import type { NodeIdentity } from '../../cluster/membership/node-identity.js';
+import type { Users } from '../../cluster/users/users.js';
 import type { ClusterView } from '../../cluster/view.js';
 import { payloadBytes } from '../../raft/entry-size.js';
 import type { PeerMessage } from '../../raft/messages.js';
@@ -21,21 +21,21 @@ import type { NodeStatus } from '../../raft/status.js';
 import type { Entry, Snapshot } from '../../raft/types.js';
 import { RaftStateMachine } from '../raft-state-machine.js';
 import { HANDED_OVER_BYTES, handOver } from '../runtime/hand-over.js';
-import { askRaft } from './ask-raft.js';
-import type { ClusterIdentity } from './cluster-identity.js';
+import { askRaft } from './raft/raft-requests.js';
+import type { ClusterIdentity } from './membership/cluster-identity.js';
 import type { ClusterState, UserTable } from './cluster-state.js';
 import { type ControlMessage, isHeartbeatMessage } from './control-message.js';
 import { type ControlOptions, type ControlDeps, type ControlRequests, DEFAULT_FLOW } from './control-options.js';
-import type { DataLosses } from './data-losses.js';
+import type { DataLosses } from './ecc/data-losses.js';
 import { DiscoveryDriver } from './discovery-driver.js';
-import { EccControl } from './ecc-control.js';
+import { EccControl } from './ecc/ecc-control.js';
 import type { ControlEvent } from './events.js';
-import type { Leading } from './join-requests.js';
-import { Membership } from './membership.js';
+import type { Leading } from './membership/join-requests.js';
+import { Membership } from './membership/membership.js';
 import type { ControlSender } from './ports.js';
-import { encodeCatchUpContext, isCatchUpContext, ticketOfReadContext } from './read-context.js';
-import type { SnapshotKeeper } from './snapshot-keeper.js';
-import type { SnapshotTransfer } from './snapshot-transfer.js';
+import { encodeCatchUpContext, isCatchUpContext, ticketOfReadContext } from './raft/read-context.js';
+import type { SnapshotKeeper } from './snapshots/snapshot-keeper.js';
+import type { SnapshotTransfer } from './snapshots/snapshot-transfer.js';
 import { UserAdmin } from './user-admin.js';
 
 export type PeerReports = Pick<ClusterView, 'heldBackBy' | 'redisClusterAddresses'>;

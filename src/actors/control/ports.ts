@@ -1,7 +1,7 @@
 /** What the control actor needs of the world. Adapters implement these on gRPC; the simulator on virtual time. */
 import type { ControlMessage } from './control-message.js';
 import type { Incarnation, NodeId, RaftId } from '../../base/ids.js';
-import type { NodeIdentity } from '../../cluster/speaker.js';
+import type { NodeIdentity } from '../../cluster/membership/node-identity.js';
 import type { PeerMessage, SnapshotMessage } from '../../raft/messages.js';
 
 export interface PeerAddress {

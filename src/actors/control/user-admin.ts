@@ -3,7 +3,7 @@
  * refused with a reason, and keeps what it does not name.
  */
 import { DcacheError } from '../../base/errors.js';
-import { encodeUserCommand } from '../../cluster/user-codec.js';
+import { encodeUserCommand } from '../../cluster/users/user-codec.js';
 import {
   planUserChange,
   planUserRemoval,
@@ -11,12 +11,12 @@ import {
   type UserChange,
   type UserCommand,
   type Users,
-} from '../../cluster/users.js';
+} from '../../cluster/users/users.js';
 import type { RaftStateMachine } from '../raft-state-machine.js';
 import type { Scheduler } from '../runtime/scheduler.js';
-import { AppliedWaiters } from './applied-waiters.js';
+import { AppliedWaiters } from './raft/applied-waiters.js';
 import type { UserTable } from './cluster-state.js';
-import type { MemberTable } from './member-table.js';
+import type { MemberTable } from './membership/member-table.js';
 
 export interface UserAdminDeps {
   readonly raft: Pick<RaftStateMachine, 'propose'>;

@@ -2,16 +2,16 @@
  * Tells the main thread the ClusterView, as often as it says something new. Whoever knows that something may have changed calls
  * `tell`; what the view is made of is looked at then.
  */
-import type { Founder, NodeIdentity } from '../../cluster/speaker.js';
+import type { Founder, NodeIdentity } from '../../cluster/membership/node-identity.js';
 import { type ClusterView, majorityOf, type NodeRole, sameView } from '../../cluster/view.js';
 import type { SoftState } from '../../raft/ready.js';
 import type { NodeStatus } from '../../raft/status.js';
 import type { ConfState } from '../../raft/types.js';
-import type { ClusterIdentity } from './cluster-identity.js';
+import type { ClusterIdentity } from './membership/cluster-identity.js';
 import type { ClusterState } from './cluster-state.js';
 import type { EccOptions } from './control-options.js';
-import type { Founding } from './founding.js';
-import type { MemberTable } from './member-table.js';
+import type { Founding } from './membership/founding.js';
+import type { MemberTable } from './membership/member-table.js';
 import type { PeerReports } from './participant.js';
 
 /** Of a node that has no place yet. */

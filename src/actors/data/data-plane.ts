@@ -3,11 +3,11 @@
  * port and the metrics do not know which one runs. raft mode: node/raft-plane.ts; ecc mode: actors/ecc/.
  */
 import type { DcacheError } from '../../base/errors.js';
-import type { ClusterMap } from '../../cluster/cluster-map.js';
+import type { ClusterMap } from '../../cluster/map/cluster-map.js';
 import type { ClusterView } from '../../cluster/view.js';
 import type { TransferReport } from '../../recovery/transfer-watch.js';
 import type { Caller, GetReply, GetRequest, KvRequest } from '../../store/requests.js';
-import type { SegmentStore } from '../../store/segment-store.js';
+import type { SegmentStore } from '../../store/segments/segment-store.js';
 import type { PackedTotals } from '../compression/packed-writes.js';
 import type { ControlEvent } from '../control/events.js';
 import type { Holdable } from '../ecc/partition/near-holds.js';

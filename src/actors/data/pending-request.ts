@@ -4,13 +4,13 @@
  *
  * It is settled once. What has to be tried anew after that is another request, which answers this one (`sequel`).
  */
-import { IndexedSet } from '../../base/bag.js';
+import { IndexedSet } from '../../base/indexed-set.js';
 import { DcacheError } from '../../base/errors.js';
 import type { NodeId } from '../../base/ids.js';
 import { LIMITS } from '../../base/limits.js';
 import type { KvAnswer } from '../../service/ask.js';
 import { type Caller, type KvReply, type KvRequest, releaseReply, requestBytes } from '../../store/requests.js';
-import { NO_INVALIDATIONS } from '../../store/watch/recalls.js';
+import { NO_INVALIDATIONS } from '../../store/watch/invalidations.js';
 import type { Scheduler } from '../runtime/scheduler.js';
 
 /** Hears of an outcome before the door does. */

@@ -1,6 +1,6 @@
 /** Makes a snapshot of the state machine durable, in both modes: a file, and word of it to the control side. */
 import { errorFields, type Logger } from '../../base/log.js';
-import type { WrittenSnapshot } from '../control/snapshot-keeper.js';
+import type { WrittenSnapshot } from '../control/snapshots/snapshot-keeper.js';
 import type { SnapshotFiles } from './snapshot-files.js';
 
 export interface SnapshotToWrite {

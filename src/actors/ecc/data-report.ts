@@ -1,6 +1,6 @@
-/** The main thread's part of the heartbeats, put together from all groups and told to the control thread (cluster/heartbeat.ts). */
+/** The main thread's part of the heartbeats, put together from all groups and told to the control thread (cluster/leases/heartbeat.ts). */
 import type { NodeId } from '../../base/ids.js';
-import { sameRequests, type DataReport } from '../../cluster/heartbeat.js';
+import { sameRequests, type DataReport } from '../../cluster/leases/heartbeat.js';
 import type { Replica } from './replica.js';
 
 /** What is only numbers is told this often; what a change of the map may wait for, at once. */

@@ -9,15 +9,15 @@
 import { concatBytes, EMPTY_BYTES } from '../../base/bytes.js';
 import { asDcacheError, DcacheError, type ErrorCode } from '../../base/errors.js';
 import type { NodeId } from '../../base/ids.js';
-import { type ClusterMap, EMPTY_MAP, type PartitionName, primaryOf } from '../../cluster/cluster-map.js';
+import { type ClusterMap, EMPTY_MAP, type PartitionName, primaryOf } from '../../cluster/map/cluster-map.js';
 import { partitionNumber, slotOf } from '../../cluster/slots.js';
 import type { ClusterView } from '../../cluster/view.js';
 import { NONE_MARKED, sumOfCounts } from '../../store/databases.js';
 import { isWrite, type KvReply, type KvRequest, type ScanEntry } from '../../store/requests.js';
-import type { ScanReply, ScanRequest } from '../../store/scan-page.js';
+import type { ScanReply, ScanRequest } from '../../store/scan/scan-page.js';
 import type { PendingRequest } from '../data/pending-request.js';
 import { lacksNodes, noLeaderError, RequestRouter, type RequestRouterDeps } from '../data/request-router.js';
-import type { UnavailableGroups } from './troubles.js';
+import type { UnavailableGroups } from './unavailable-groups.js';
 
 /** Longest wait of a request that was refused elsewhere. */
 const LOOK_AGAIN_MS = 20;

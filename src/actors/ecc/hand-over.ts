@@ -1,5 +1,5 @@
 /**
- * A planned hand-over of what this node leads in one group (cluster/planned-hand-over.ts): drains the partitions, then lets go of
+ * A planned hand-over of what this node leads in one group (cluster/placement/planned-hand-over.ts): drains the partitions, then lets go of
  * them. Reads are answered until then; what would change something waits in its service and, once another node leads, goes there.
  *
  * When draining takes too long, because a backup hangs say, the partitions are served again until the leader asks anew, which it

@@ -2,7 +2,7 @@
  * This node's way out of all its groups before it stops, while it goes on serving: it says in its heartbeats that it is leaving, the
  * leader of the map takes it out of one group after the other, and partitions that it leads are handed over in good order.
  */
-import { sameMember, type ClusterMap, type GroupMember } from '../../cluster/cluster-map.js';
+import { sameMember, type ClusterMap, type GroupMember } from '../../cluster/map/cluster-map.js';
 import type { Scheduler } from '../runtime/scheduler.js';
 
 /** Longer than everything that has to be waited for while nobody is on the way into a group: a new leader's quiet time, hand-overs. */

@@ -1,8 +1,8 @@
 /**
- * What each place costs this node, for whoever spreads places over nodes (cluster/move-plan.ts): the memory that it takes, and its share of the
+ * What each place costs this node, for whoever spreads places over nodes (cluster/placement/move-plan.ts): the memory that it takes, and its share of the
  * node's processor time, by the requests that were answered there.
  */
-import type { PositionLoad } from '../../cluster/heartbeat.js';
+import type { PositionLoad } from '../../cluster/leases/heartbeat.js';
 
 const SAMPLE_MS = 1_000;
 /** What was busy for less than that should not have places moved. */

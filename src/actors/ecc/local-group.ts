@@ -4,7 +4,7 @@
  */
 import { assert } from '../../base/assert.js';
 import type { NodeId } from '../../base/ids.js';
-import { departedMembers, type Group, type GroupMember } from '../../cluster/cluster-map.js';
+import { departedMembers, type Group, type GroupMember } from '../../cluster/map/cluster-map.js';
 import {
   CLOCK_OFFSET_CLUSTER_VERSION,
   COLLECTIONS_CLUSTER_VERSION,
@@ -12,11 +12,11 @@ import {
 } from '../../cluster/cluster-version.js';
 import type { DataMessage, GroupPort, ShardRequest } from '../../replication/messages.js';
 import { Recovery } from '../recovery.js';
-import { PartitionClock } from '../../store/log-clock.js';
+import { PartitionClock } from '../../store/log/log-clock.js';
 import { NearHolds } from './partition/near-holds.js';
 import type { LedPartition, Replica } from './replica.js';
 import { Decisions } from './partition/decisions.js';
-import type { GroupDeps } from './group-parts.js';
+import type { GroupDeps } from './group-deps.js';
 import { HandOver } from './hand-over.js';
 import type { MeteredPosition } from './load-meter.js';
 import { PartitionService } from './partition/partition-service.js';

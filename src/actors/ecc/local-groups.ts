@@ -8,19 +8,19 @@ import {
   type ClusterMap,
   type Group,
   type GroupMember,
-} from '../../cluster/cluster-map.js';
+} from '../../cluster/map/cluster-map.js';
 import { FORMER_MEMBERS_CLUSTER_VERSION } from '../../cluster/cluster-version.js';
-import type { GroupEpoch } from '../../cluster/heartbeat.js';
+import type { GroupEpoch } from '../../cluster/leases/heartbeat.js';
 import { TransferWatch, type TransferReport } from '../../recovery/transfer-watch.js';
 import { type GroupImage, heldBytesOf } from '../../replication/group-image.js';
 import type { Checkpoints } from './disk/checkpoints.js';
 import type { KeptGroup } from './disk/kept-group.js';
-import type { GroupDeps, NodeDeps } from './group-parts.js';
-import type { RestoredImages } from './inheritance.js';
+import type { GroupDeps, NodeDeps } from './group-deps.js';
+import type { RestoredImages } from './restored-images.js';
 import { GroupSteps } from './group-steps.js';
 import { LocalGroup } from './local-group.js';
 import type { MeteredPosition } from './load-meter.js';
-import type { SegmentStore } from '../../store/segment-store.js';
+import type { SegmentStore } from '../../store/segments/segment-store.js';
 import type { PartitionService } from './partition/partition-service.js';
 import { RebuildScheduler } from '../recovery/rebuild-scheduler.js';
 import { newGroupReplica, type Replica } from './replica.js';

@@ -11,7 +11,7 @@
  */
 import type { NodeMemory } from '../../replication/node-memory.js';
 import { AFTER_ALL_OTHERS } from '../../store/reclaim/lasting-segments.js';
-import type { PartitionMaintenance } from './partition/partition-upkeep.js';
+import type { PartitionMaintenance } from './partition/partition-maintenance.js';
 import type { LedPartition } from './replica.js';
 
 /** Partitions that one call works on, at most: a bound of the pause. */

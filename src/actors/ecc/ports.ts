@@ -2,19 +2,19 @@
 import type { Incarnation, NodeId } from '../../base/ids.js';
 import type { Logger } from '../../base/log.js';
 import type { Metrics } from '../../base/metrics.js';
-import type { GroupMember } from '../../cluster/cluster-map.js';
+import type { GroupMember } from '../../cluster/map/cluster-map.js';
 import type { Code } from '../../cluster/code-layout.js';
-import type { DataReport } from '../../cluster/heartbeat.js';
+import type { DataReport } from '../../cluster/leases/heartbeat.js';
 import type { ErasureCodec } from '../../erasure/erasure-codec.js';
 import type { DataMessage } from '../../replication/messages.js';
-import type { SegmentLayout } from '../../store/layout.js';
+import type { SegmentLayout } from '../../store/segments/layout.js';
 import type { MemoryRules } from '../../store/reclaim/memory-cap.js';
 import type { ScriptEngine } from '../../store/scripts.js';
 import type { KeyWatch } from '../../store/watch/key-watch.js';
 import type { CompressionOptions } from '../compression/compression.js';
 import type { ControlRequests } from '../control/control-options.js';
-import type { PublishedGrant } from '../control/lease-memory.js';
-import type { WrittenSnapshot } from '../control/snapshot-keeper.js';
+import type { PublishedGrant } from '../control/ecc/lease-memory.js';
+import type { WrittenSnapshot } from '../control/snapshots/snapshot-keeper.js';
 import type { Forwarder } from '../data/request-router.js';
 import type { SnapshotFiles } from '../data/snapshot-files.js';
 import type { PieceSizes } from '../data/piece-sizes.js';
@@ -23,7 +23,7 @@ import type { RebuildPool } from '../recovery/segment-solver.js';
 import type { Scheduler } from '../runtime/scheduler.js';
 import type { DiskDeps } from './disk/checkpoints.js';
 import type { BufferPool } from '../../base/buffer-pool.js';
-import type { RestoredImages } from './inheritance.js';
+import type { RestoredImages } from './restored-images.js';
 import type { newGroupReplica } from './replica.js';
 
 export interface DataPeer {

@@ -10,7 +10,7 @@
  * reads of that turn. What gets no answer is asked again, and comes to nothing with the next change of the group.
  */
 import type { NodeId } from '../../base/ids.js';
-import { sameMember, type Group, type GroupMember } from '../../cluster/cluster-map.js';
+import { sameMember, type Group, type GroupMember } from '../../cluster/map/cluster-map.js';
 import type { DataMessage, ShardReply } from '../../replication/messages.js';
 import type { Scheduler } from '../runtime/scheduler.js';
 

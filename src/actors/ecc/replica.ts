@@ -1,7 +1,7 @@
 /** The protocol core as the data side uses it: replication/group-replica.ts and replication/primary.ts, or fakes in tests. */
 import { assert } from '../../base/assert.js';
 import type { ClusterId } from '../../base/ids.js';
-import { type Group, type GroupMember, shardPositionOf } from '../../cluster/cluster-map.js';
+import { type Group, type GroupMember, shardPositionOf } from '../../cluster/map/cluster-map.js';
 import type { ValuePacker } from '../../compression/value-packer.js';
 import type { ErasureCodec } from '../../erasure/erasure-codec.js';
 import type { GroupHoldings } from '../../replication/group-image.js';
@@ -10,8 +10,8 @@ import { GroupReplica } from '../../replication/group-replica.js';
 import type { GroupPort } from '../../replication/messages.js';
 import type { NodeMemory, Pressure } from '../../replication/node-memory.js';
 import type { TransferPace } from '../../replication/transfer-pace.js';
-import { seedOfCluster, SipKeyHash } from '../../store/key-hash.js';
-import type { SegmentStore } from '../../store/segment-store.js';
+import { seedOfCluster, SipKeyHash } from '../../store/index/key-hash.js';
+import type { SegmentStore } from '../../store/segments/segment-store.js';
 
 /** A partition as its primary has it. */
 export interface LedPartition {

@@ -16,12 +16,12 @@ import {
 import type { ClusterView } from '../../cluster/view.js';
 import type { Entry } from '../../raft/types.js';
 import { answerTo } from '../../service/ask.js';
-import type { LogTime } from '../../store/log-clock.js';
+import type { LogTime } from '../../store/log/log-clock.js';
 import { sameRules, type MemoryRules } from '../../store/reclaim/memory-cap.js';
 import { isWrite, type KeyWrite, type KvReply, type KvRequest } from '../../store/requests.js';
 import { isScripted, noScripts, type ScriptEngine } from '../../store/scripts.js';
 import type { StoreStats } from '../../store/store.js';
-import type { KeyEventBuffer } from '../../store/watch/key-news.js';
+import type { KeyEventBuffer } from '../../store/watch/key-event-buffer.js';
 import type { Compression } from '../compression/compression.js';
 import type { ControlRequests } from '../control/control-options.js';
 import type { ControlEvent } from '../control/events.js';

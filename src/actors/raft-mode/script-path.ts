@@ -8,9 +8,9 @@
 import { toLatin1 } from '../../base/bytes.js';
 import type { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
-import type { ReadKey } from '../../store/draft-store.js';
-import { withLastDeletes } from '../../store/last-deletes.js';
-import type { LogTime } from '../../store/log-clock.js';
+import type { ReadKey } from '../../store/overlay/transaction-overlay.js';
+import { withLastDeletes } from '../../store/log/last-deletes.js';
+import type { LogTime } from '../../store/log/log-clock.js';
 import { type Caller, type KeyEvent, type KvReply, type KvRequest, requestBytes } from '../../store/requests.js';
 import { isLongScript, type ScriptedTransaction, type ScriptEngine } from '../../store/scripts.js';
 import type { LongScripts } from '../data/long-scripts.js';

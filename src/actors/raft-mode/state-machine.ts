@@ -6,12 +6,12 @@
  */
 import { assert } from '../../base/assert.js';
 import { ENTRY_KIND } from '../../base/entry-kind.js';
-import { applyDictionaryCommand, NO_DICTIONARIES, type Dictionaries } from '../../cluster/dictionaries.js';
-import { decodeDictionaryCommand } from '../../cluster/dictionary-codec.js';
-import { decodeMemberCommand } from '../../cluster/member-codec.js';
+import { applyDictionaryCommand, NO_DICTIONARIES, type Dictionaries } from '../../cluster/dictionaries/dictionaries.js';
+import { decodeDictionaryCommand } from '../../cluster/dictionaries/dictionary-codec.js';
+import { decodeMemberCommand } from '../../cluster/membership/member-codec.js';
 import type { Entry } from '../../raft/types.js';
-import { LastDeletes } from '../../store/last-deletes.js';
-import { decodeWriteBatch } from '../../store/write-batch.js';
+import { LastDeletes } from '../../store/log/last-deletes.js';
+import { decodeWriteBatch } from '../../store/log/write-batch.js';
 import type { WriteReply } from '../../store/requests.js';
 import type { KvStore } from '../../store/store.js';
 

@@ -1,10 +1,10 @@
 /**
  * Large values on the node that leads, one after the other: each is proposed piece by piece, as many as may be under way, and then
- * the write that it belongs to, which makes it visible (store/logged-writes.ts). Until that is proposed nothing has happened, so
+ * the write that it belongs to, which makes it visible (store/log/logged-writes.ts). Until that is proposed nothing has happened, so
  * an upload that is given up for whatever reason is definitely not done; the store is told to drop its pieces.
  */
 import { assertNever } from '../../base/assert.js';
-import type { LoggedWrite, ValueWrite } from '../../store/logged-writes.js';
+import type { LoggedWrite, ValueWrite } from '../../store/log/logged-writes.js';
 import { EMPTY_BYTES } from '../../base/bytes.js';
 import type { PendingRequest } from '../data/pending-request.js';
 import type { PieceSizes } from '../data/piece-sizes.js';

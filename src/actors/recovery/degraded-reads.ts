@@ -11,8 +11,8 @@
 import { DcacheError } from '../../base/errors.js';
 import type { NodeId } from '../../base/ids.js';
 import type { NodeMemory } from '../../replication/node-memory.js';
-import type { SegmentTable } from '../../store/segment-table.js';
-import type { Segment } from '../../store/segment.js';
+import type { SegmentTable } from '../../store/segments/segment-table.js';
+import type { Segment } from '../../store/segments/segment.js';
 import type { SegmentRebuilder } from '../ecc/ports.js';
 import type { Replica } from '../ecc/replica.js';
 import type { Scheduler } from '../runtime/scheduler.js';

@@ -4,7 +4,7 @@
  *
  * Less than a member can be lost: a bit flips in the last shard that a stripe has to spare, while one of its segments is missing. Then no node is
  * gone, and nobody knows before somebody asks for the segment in vain. Such a segment is *doubtful*: it is asked about in the same rounds, and
- * when it is found undecodable the node reports its group as damaged (cluster/loss-plan.ts). It is given up once a loss is declared *after* it
+ * when it is found undecodable the node reports its group as damaged (cluster/loss/loss-plan.ts). It is given up once a loss is declared *after* it
  * became doubtful; a loss that was declared before was another one.
  *
  * State: the doubtful segments, and the verdicts of the rounds so far. A segment is *suspect* when more positions without a holder in sync lie in its stripe
@@ -17,9 +17,9 @@
  * was not committed is taken back, and the segments are suspects again.
  */
 import { errorFields, type Logger } from '../../base/log.js';
-import type { Group } from '../../cluster/cluster-map.js';
-import type { Segment } from '../../store/segment.js';
-import type { SegmentTable } from '../../store/segment-table.js';
+import type { Group } from '../../cluster/map/cluster-map.js';
+import type { Segment } from '../../store/segments/segment.js';
+import type { SegmentTable } from '../../store/segments/segment-table.js';
 import type { DegradedReads } from './degraded-reads.js';
 import type { LedPartition, Replica } from '../ecc/replica.js';
 

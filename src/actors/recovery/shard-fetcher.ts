@@ -6,7 +6,7 @@
  * damaged segment can be mended with. What they still have may be old, which shows in its checksums.
  */
 import type { NodeId } from '../../base/ids.js';
-import { sameMember, type GroupMember } from '../../cluster/cluster-map.js';
+import { sameMember, type GroupMember } from '../../cluster/map/cluster-map.js';
 import type { DataMessage, ShardReply } from '../../replication/messages.js';
 import type { NodeMemory } from '../../replication/node-memory.js';
 import type { Scheduler } from '../runtime/scheduler.js';

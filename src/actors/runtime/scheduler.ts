@@ -1,7 +1,7 @@
 /**
  * When actors get their turn, and what time it is. Injected, so that a simulator can run local actors on virtual time from one queue.
  */
-import { gathering } from './gathering.js';
+import { gathering } from './flush-policy.js';
 
 export interface Scheduler {
   /** Runs `task` in this turn of the event loop, after the code that is running now. */

@@ -12,7 +12,7 @@ import { connect, createServer, type Server, type Socket } from 'node:net';
 import { DcacheError } from '../../base/errors.js';
 import { type LinkCondition, LinkFlow, OPEN } from './link-flow.js';
 import type { ClusterNetwork } from './network.js';
-import type { NodeAddresses } from './node-place.js';
+import type { NodeAddresses } from './node-addresses.js';
 
 const HELD: LinkCondition = { type: 'held' };
 const NO_NODE = Symbol('no node');

@@ -1,6 +1,6 @@
 /** What lies between the nodes of a cluster that is started here, when links between them are to be disturbed. */
 import type { LinkCondition } from './link-flow.js';
-import type { NodeAddresses } from './node-place.js';
+import type { NodeAddresses } from './node-addresses.js';
 
 export interface ClusterNetwork {
   /** Where node `number`, from 1, listens, and by which address the others reach it. */

@@ -14,7 +14,7 @@ import type { FaultStep } from '../workload/fault-schedule.js';
 import { freePorts } from './free-ports.js';
 import { OPEN, type LinkCondition } from './link-flow.js';
 import type { ClusterNetwork } from './network.js';
-import type { NodeAddresses } from './node-place.js';
+import type { NodeAddresses } from './node-addresses.js';
 import { NodeProcess } from './node-process.js';
 import type { ClusterShape } from './shape.js';
 import { makeTemporaryFolder, removeTemporaryFolder } from './temporary-folder.js';

@@ -1,8 +1,8 @@
 import { Flags } from '@oclif/core';
 import type { DemoEvents, DemoMemory, DemoResult } from '../../bench/demo/demo.js';
 import { BaseCommand } from '../base-command.js';
-import { inRange } from '../bench-flags.js';
-import { progressMaker, type Progress } from '../progress.js';
+import { inRange } from '../flags/bench-flags.js';
+import { progressMaker, type Progress } from '../output/progress.js';
 import { presentBytes } from '../../base/amounts.js';
 
 const MAX_VALUES = 10_000_000;

@@ -8,7 +8,7 @@ import { DcacheError, EXIT_NEGATIVE, UnsafeAddress } from '../../base/errors.js'
 import { DEFAULT_ENDPOINT_COUNT } from '../../cluster/default-layout.js';
 import { resolveDataDir } from '../../node/data-dir.js';
 import { clientDialer, pemOf, type ClientCredentials } from '../../security/client-dialer.js';
-import { credentialsOf } from '../credentials.js';
+import { credentialsOf } from '../flags/credentials.js';
 import { BaseCommand, connectionFlags, parseDuration, splitEndpoints } from '../base-command.js';
 import { checkCluster, type ClusterProbe } from '../doctor/cluster-checks.js';
 import { checkOwnCertificate, shownBy } from '../doctor/certificate-checks.js';

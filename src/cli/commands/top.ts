@@ -4,9 +4,9 @@ import { FINDINGS_MS, overviewOf, type Overview } from '../../reports/status/ove
 import { WORDS } from '../../reports/status/words.js';
 import { askCluster } from '../ask-cluster.js';
 import { BaseCommand, connectionFlags } from '../base-command.js';
-import { isStdoutClosed, stdoutDrained } from '../output.js';
-import { COLUMNS, overviewTables } from '../overview-tables.js';
-import { reaching } from '../reaching.js';
+import { isStdoutClosed, stdoutDrained } from '../output/output.js';
+import { COLUMNS, overviewTables } from '../tables/overview-tables.js';
+import { reaching } from '../hints/connection-hints.js';
 import { reportSource, type ReportSource } from '../report-source.js';
 import { handleInterrupt } from '../../system/stop-signals.js';
 

@@ -1,9 +1,9 @@
 /** What a client needs of a cluster: nodes that answer, enough of them, and clocks that agree. */
-import { PERSISTS } from '../../cluster/members.js';
+import { PERSISTS } from '../../cluster/membership/members.js';
 import type { ClusterReport, NodeReport } from '../../reports/cluster-report.js';
 import { parseAddress } from '../../base/address.js';
 import { asDcacheError, reasonOf, UnsafeAddress } from '../../base/errors.js';
-import { startCommand } from '../start-command.js';
+import { startCommand } from '../hints/start-command.js';
 import { memoryLimitSentence, MORE_DISK, diskProblems, summary } from '../../reports/status/sentences.js';
 import { checkCertificate, type ShownCertificate } from './certificate-checks.js';
 import { ok, problem, warning, type Finding } from './finding.js';

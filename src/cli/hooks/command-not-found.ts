@@ -1,6 +1,6 @@
 /** A command that there is not: says which one is meant. */
 import type { Hook } from '@oclif/core';
-import { noSuchCommand } from '../meant-command.js';
+import { noSuchCommand } from '../hints/command-suggestions.js';
 
 const hook: Hook<'command_not_found'> = ({ id, argv = [], config }) => {
   // oclif hands over everything that was typed, since it cannot tell where the command ends.

@@ -1,11 +1,11 @@
 /** Sets, sorted sets and lists as files of `kv load` and `kv dump` hold them: their elements as text, or as base64 where one of them is no text. */
 import { presentValue } from '../../base/bytes.js';
 import { type Element, elementsIn, fieldsOfNew } from '../../redis/collections/in-hand.js';
-import { doubleText, parseDouble } from '../../redis/doubles.js';
+import { doubleText, parseDouble } from '../../redis/resp/doubles.js';
 import type { Collection } from '../../store/collection.js';
 import { encodeFields, type Field } from '../../store/hashes/fields.js';
 import { inBase64, presentFields, RecordProblem } from './fields.js';
-import { finished } from '../../redis/pacing.js';
+import { finished } from '../../redis/exec/pacing.js';
 
 export const KINDS_WITH_ELEMENTS = ['set', 'zset', 'list'] as const;
 type OfElements = (typeof KINDS_WITH_ELEMENTS)[number];

@@ -3,7 +3,7 @@ import { asDcacheError, DcacheError } from '../../base/errors.js';
 import type { DcacheClient } from '../../client/client.js';
 import { setHash } from '../../client/hashes.js';
 import { forEachKey } from '../../client/multi-key.js';
-import type { Progress } from '../progress.js';
+import type { Progress } from '../output/progress.js';
 import type { KvRecord, RecordBatch } from './record.js';
 import { exitBySignal, handleInterrupt } from '../../system/stop-signals.js';
 import { LIMITS } from '../../base/limits.js';

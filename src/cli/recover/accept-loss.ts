@@ -2,8 +2,8 @@
 import { createInterface } from 'node:readline/promises';
 import { acceptLosses, fetchLosses } from '../../grpc/cluster-client.js';
 import { asDcacheError, DcacheError } from '../../base/errors.js';
-import type { GroupLossReport } from '../../cluster/loss-report.js';
-import type { MapReport } from '../../cluster/map-report.js';
+import type { GroupLossReport } from '../../cluster/loss/loss-report.js';
+import type { MapReport } from '../../cluster/map/map-report.js';
 import { recoveryState } from '../../recovery/recovery-state.js';
 import type { ClusterReport } from '../../reports/cluster-report.js';
 import { explain, toBeginEmpty } from '../../reports/status/explanation.js';
@@ -11,8 +11,8 @@ import { summary } from '../../reports/status/sentences.js';
 import { askCluster } from '../ask-cluster.js';
 import type { Connection } from '../base-command.js';
 import { fetchReport } from '../report-source.js';
-import { startCommand } from '../start-command.js';
-import { plainTable } from '../tables.js';
+import { startCommand } from '../hints/start-command.js';
+import { plainTable } from '../tables/tables.js';
 
 /** Longer than a node waits for it to be in force. */
 const DECLARE_MS = 15_000;

@@ -1,5 +1,5 @@
 /** Shows what `cluster recover` sees to a person: a bar a node on a terminal; otherwise now and then a line. */
-import { startBars, type ProgressBars } from '../progress-bars.js';
+import { startBars, type ProgressBars } from '../output/progress-bars.js';
 import {
   describeEvent,
   describeProgress,

@@ -7,7 +7,7 @@ import { DcacheError } from '../../base/errors.js';
 import { committedIn, hasVote } from '../../cluster/redundancy.js';
 import { recoveryState, type EntryGoal, type RecoveringNode } from '../../recovery/recovery-state.js';
 import { lostGroups, reportsLoss } from '../../reports/status/cluster-state.js';
-import { startCommand } from '../start-command.js';
+import { startCommand } from '../hints/start-command.js';
 import { explain, type Explanation } from '../../reports/status/explanation.js';
 import { progressEvent, type RecoveryEvent } from '../../reports/status/recovery-events.js';
 

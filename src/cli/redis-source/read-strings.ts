@@ -5,7 +5,7 @@
  */
 import { LIMITS } from '../../base/limits.js';
 import { maxFieldBytes } from '../../client/hashes.js';
-import { decodeDump, DumpError } from '../../redis/dump-format.js';
+import { decodeDump, DumpError } from '../../redis/dump/dump-format.js';
 import { type Collection, COLLECTIONS } from '../../store/collection.js';
 import { type Field, fieldBytes } from '../../store/hashes/fields.js';
 import type { Question, RedisConnection } from './connection.js';

@@ -3,7 +3,7 @@ import { readFile } from 'node:fs/promises';
 import { createInterface } from 'node:readline';
 import { Writable } from 'node:stream';
 import { DcacheError, reasonOf } from '../../base/errors.js';
-import { readValue } from '../read-value.js';
+import { readValue } from '../flags/read-value.js';
 
 /**
  * The text of the file without the line end behind it, which editors and `echo` write.

@@ -5,7 +5,7 @@
 import { isAscii } from 'node:buffer';
 import { assertNever } from '../../base/assert.js';
 import type { Found, HeldKey, Promised, ReadAnswer, Term, ToHolder, ToNode } from '../../service/near/messages.js';
-import { ALL_KEYS, type InvalidatedKeys } from '../../store/watch/recalls.js';
+import { ALL_KEYS, type InvalidatedKeys } from '../../store/watch/invalidations.js';
 import type { Copies, Lease } from './copies.js';
 
 /** Undefined: the read has to go the usual way. Bytes are borrowed for the call. */

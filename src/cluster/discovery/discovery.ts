@@ -7,7 +7,7 @@
  */
 import { LIMITS } from '../../base/limits.js';
 import type { PeerMessage } from '../../raft/messages.js';
-import type { Members } from '../members.js';
+import type { Members } from '../membership/members.js';
 import { planFailover, planNames } from './assign-names.js';
 import {
   type Assignment,

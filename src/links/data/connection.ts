@@ -9,7 +9,7 @@
  */
 import type { OnReadOpts, Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
-import { gathering } from '../../actors/runtime/gathering.js';
+import { gathering } from '../../actors/runtime/flush-policy.js';
 import { type Scheduler, untilNext } from '../../actors/runtime/scheduler.js';
 import { copyInto } from '../../base/bytes.js';
 import { readSocket } from '../socket-reads.js';
@@ -22,7 +22,7 @@ import {
   LinkFault,
   readHeader,
 } from './frame.js';
-import { MAX_HANDSHAKE_BYTES } from './greeting.js';
+import { MAX_HANDSHAKE_BYTES } from './handshake.js';
 
 /** What the socket has of our frames at a time, about. */
 const SOCKET_SHARE_BYTES = 1024 * 1024;

@@ -13,7 +13,7 @@ import { BufferPool, USUAL_BUFFER_LIMITS } from '../../base/buffer-pool.js';
 import { LIMITS } from '../../base/limits.js';
 import { errorFields, type Logger } from '../../base/log.js';
 import type { Metrics } from '../../base/metrics.js';
-import type { GroupMember } from '../../cluster/cluster-map.js';
+import type { GroupMember } from '../../cluster/map/cluster-map.js';
 import { NEWEST_CLUSTER_VERSION, BATCHED_APPENDS_CLUSTER_VERSION } from '../../cluster/cluster-version.js';
 import { dataMessageBytes } from '../../replication/message-codec.js';
 import { type DataMessage, isBulk } from '../../replication/messages.js';
@@ -32,7 +32,7 @@ import {
   refusalFrame,
   refuseHandshake,
   refuseVersion,
-} from './greeting.js';
+} from './handshake.js';
 import { InboundLink, type LinkDeps, type LinkTimings, type OnForwarding } from './inbound-link.js';
 import { LinkRecord } from './link-record.js';
 import { frameOf, framesOf } from './message-frames.js';

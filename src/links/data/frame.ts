@@ -11,7 +11,7 @@ import { crc32 } from 'node:zlib';
 import { assert } from '../../base/assert.js';
 
 /**
- * Stays as it is, as PEER_PROTOCOL does (cluster/speaker.ts). The header, and the payload of a refusal, are the same in all versions: by
+ * Stays as it is, as PEER_PROTOCOL does (cluster/membership/node-identity.ts). The header, and the payload of a refusal, are the same in all versions: by
  * them nodes of different versions tell each other.
  */
 export const DATA_LINK_VERSION = 2;

@@ -8,7 +8,7 @@
 import type { DataLinkHandler, DataPeer } from '../../actors/ecc/ports.js';
 import type { Scheduler } from '../../actors/runtime/scheduler.js';
 import { parseAddress, type Address } from '../../base/address.js';
-import { sameMember, type GroupMember } from '../../cluster/cluster-map.js';
+import { sameMember, type GroupMember } from '../../cluster/map/cluster-map.js';
 import type { BufferPool } from '../../base/buffer-pool.js';
 import { isKept, type DataMessage } from '../../replication/messages.js';
 import { lookupHost } from '../host-names.js';
@@ -24,7 +24,7 @@ import {
   refuseHandshake,
   type LinkSelf,
   type Refusal,
-} from './greeting.js';
+} from './handshake.js';
 import type { LinkRecord } from './link-record.js';
 
 export interface LinkTimings extends ConnectionTimings {

@@ -3,7 +3,7 @@ import { LIMITS } from '../../base/limits.js';
 import type { LogFields, Logger } from '../../base/log.js';
 import type { Counter, Metrics } from '../../base/metrics.js';
 import type { LinkFault } from './frame.js';
-import type { Refusal } from './greeting.js';
+import type { Refusal } from './handshake.js';
 
 const QUIET_MS = 60_000;
 /** More subjects at a time than nodes mean that somebody comes under ever new addresses; they share one. */

@@ -5,7 +5,7 @@ import { ByteWriter } from '../../base/byte-writer.js';
 import { LIMITS } from '../../base/limits.js';
 import { dataMessageBytes } from '../../replication/message-codec.js';
 import type { DataMessage } from '../../replication/messages.js';
-import { decodeMessageBatch, encodeMessageBatch } from '../../replication/turn-codec.js';
+import { decodeMessageBatch, encodeMessageBatch } from '../../replication/batch-codec.js';
 import { FRAME_HEADER_BYTES, LinkFault, PAYLOAD_UNIT_BYTES, sealFrame } from './frame.js';
 
 /** The count of messages, and padding. */

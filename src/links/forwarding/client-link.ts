@@ -7,10 +7,10 @@ import {
   clientHandshakeFrame,
   MAX_CLIENT_HANDSHAKE_BYTES,
   readClientHandshake,
-} from '../data/greeting.js';
+} from '../data/handshake.js';
 import { realScheduler } from '../../system/real-timers.js';
 import type { Dialer } from '../../security/dialer.js';
-import { RpcClient, type Introduction, type LinkEnd } from './asking-link.js';
+import { RpcClient, type Introduction, type LinkEnd } from './rpc-client.js';
 
 const TIMINGS: ConnectionTimings = { keepaliveMs: 1_000, greetingMs: 2_000 };
 

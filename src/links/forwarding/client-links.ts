@@ -18,10 +18,10 @@ import {
   MAX_CLIENT_HANDSHAKE_BYTES,
   readClientHandshake,
   refusalFrame,
-} from '../data/greeting.js';
+} from '../data/handshake.js';
 import { TO_HOLDER, TO_NODE } from '../near/near-codec.js';
 import { NearEnd } from '../near/near-link.js';
-import { linkSubscriberOf } from '../pubsub/guest.js';
+import { linkSubscriberOf } from '../pubsub/link-subscriber.js';
 import type { PubSub } from '../pubsub/pubsub.js';
 import { authContextWith } from '../../security/basic-login.js';
 import { ForwardingServer } from './forwarding-server.js';

@@ -4,7 +4,7 @@
  *   requests := (id(varint) timeLeftMs(varint) kind(1 byte) fields)* 0 padding
  *
  * Ids are above 0. Kinds keep their numbers: nodes of different versions talk by them. What a later version changes takes a greeting of
- * its own (links/data/greeting.ts), so that a node is never sent what it cannot read.
+ * its own (links/data/handshake.ts), so that a node is never sent what it cannot read.
  */
 import { assertNever } from '../../base/assert.js';
 import { MalformedBytes, type ByteReader } from '../../base/byte-reader.js';

@@ -6,7 +6,7 @@ import { LIMITS } from '../../base/limits.js';
 import type { ToHolder, ToNode } from '../../service/near/messages.js';
 import { Connection, type ConnectionListener, type ConnectionTimings } from '../data/connection.js';
 import { type Frame, FRAME_HEADER_BYTES, LinkFault, PAYLOAD_UNIT_BYTES, sealFrame } from '../data/frame.js';
-import { clientHandshakeFrame } from '../data/greeting.js';
+import { clientHandshakeFrame } from '../data/handshake.js';
 import { lookupHost } from '../host-names.js';
 import { clearTimeout, realScheduler, setImmediate, setTimeout } from '../../system/real-timers.js';
 import type { Dialer } from '../../security/dialer.js';

@@ -1,6 +1,6 @@
 /** Who listens to which channels at this node. */
 import { toLatin1 } from '../../base/bytes.js';
-import { matchesGlob } from '../../redis/glob.js';
+import { matchesGlob } from '../../base/glob.js';
 
 /** Sharded channels have names of their own, and no pattern fits them. */
 export type Subject = 'channel' | 'pattern' | 'shard';

@@ -3,7 +3,7 @@ import { ByteReader, MalformedBytes } from '../../base/byte-reader.js';
 import { ByteWriter } from '../../base/byte-writer.js';
 import { DcacheError, isErrorCode } from '../../base/errors.js';
 import type { InterestChange } from '../../service/tracking/interest.js';
-import type { Ticket } from '../../service/waiting/lines.js';
+import type { Ticket } from '../../service/waiting/wait-queues.js';
 import { FRAME_HEADER_BYTES, type FrameType, LinkFault, PAYLOAD_UNIT_BYTES, sealFrame } from '../data/frame.js';
 import { Message, type Subject } from './channels.js';
 

@@ -1,7 +1,7 @@
 /** Which channels somebody may listen to and publish on. */
-import { mayUseKey, type User } from '../../cluster/users.js';
+import { mayUseKey, type User } from '../../cluster/users/users.js';
 import type { AuthContext } from '../../service/access.js';
-import { literalPrefix, matchesGlob } from '../../redis/glob.js';
+import { literalPrefix, matchesGlob } from '../../base/glob.js';
 import type { Subject } from './channels.js';
 
 const STAR = 0x2a;

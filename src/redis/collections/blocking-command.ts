@@ -2,11 +2,11 @@
 import { DcacheError } from '../../base/errors.js';
 import type { Finding } from '../../service/waiting/waits.js';
 import { isStorableKey } from '../../store/requests.js';
-import { type Command, CommandError, type CommandGroup, WRONG_TYPE } from '../command.js';
-import { keysAmong } from '../keys-among.js';
-import { failureReply } from '../outcomes.js';
-import { HUNG_UP, type RedisClient } from '../redis-client.js';
-import type { Reply } from '../replies.js';
+import { type Command, CommandError, type CommandGroup, WRONG_TYPE } from '../exec/command.js';
+import { keysAmong } from '../exec/key-arguments.js';
+import { failureReply } from '../resp/error-replies.js';
+import { HUNG_UP, type RedisClient } from '../server/redis-client.js';
+import type { Reply } from '../resp/replies.js';
 import { type HandlerRow, handlerCommand, runHandler, YIELDED } from './collection-command.js';
 
 export interface BlockingRow extends HandlerRow {

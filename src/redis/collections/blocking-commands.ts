@@ -1,7 +1,7 @@
 /** The commands that wait for elements of lists and for members of sorted sets. */
-import { arg, type Command, keysBehind, NO_KEYS } from '../command.js';
+import { arg, type Command, keysBehind, NO_KEYS } from '../exec/command.js';
 import { type BlockingRow, blockingCommand } from './blocking-command.js';
-import type { CommandHandler, HandlerContext } from '../plan.js';
+import type { CommandHandler, HandlerContext } from '../exec/plan.js';
 import { popFirstScored, popFromAnySortedSet, type ScoreEnd, scoreReply } from './sorted-set-commands.js';
 import { type End, endAmong, moveElement, popFirst, popFromAny } from './list-commands.js';
 

@@ -11,16 +11,16 @@ import {
   usesScatterGather,
   ONE_KEY,
   isTimeSliced,
-} from '../command.js';
-import { askCommands } from '../commands-at-once.js';
-import { keysAmong } from '../keys-among.js';
-import { possibleRetries } from '../program-retries.js';
-import { runBatched } from '../programs-in-turn.js';
-import type { RedisClient } from '../redis-client.js';
-import type { Reply } from '../replies.js';
+} from '../exec/command.js';
+import { askCommands } from '../exec/atomic-commands.js';
+import { keysAmong } from '../exec/key-arguments.js';
+import { possibleRetries } from '../exec/program-retries.js';
+import { runBatched } from '../exec/script-batcher.js';
+import type { RedisClient } from '../server/redis-client.js';
+import type { Reply } from '../resp/replies.js';
 import { type CommandReplies, decodeReplies, encodeCommands } from '../scripts/program.js';
-import { routingKeys } from '../unstorable-keys.js';
-import { SCATTER_GATHER_CONTEXT, scatterGather } from './one-by-one.js';
+import { routingKeys } from '../exec/unstorable-keys.js';
+import { SCATTER_GATHER_CONTEXT, scatterGather } from './scatter-gather.js';
 import { popInSteps } from './pop-in-steps.js';
 
 export type HandlerRow = Omit<Command, 'group' | 'keys' | 'run' | 'plan' | 'handler'> &

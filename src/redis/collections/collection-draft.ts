@@ -5,13 +5,13 @@
 import { assert } from '../../base/assert.js';
 import { bytesEqual, fromLatin1 } from '../../base/bytes.js';
 import { LargeMap } from '../../base/large-map.js';
-import type { CountedBTree } from '../../order/ordered.js';
+import type { CountedBTree } from '../../order/counted-btree.js';
 import type { Collection } from '../../store/collection.js';
 import type { Field } from '../../store/hashes/fields.js';
 import { valuesIn } from '../../store/hashes/hash-answers.js';
 import type { KeyRequest, OpenCollectionCache } from '../../store/requests.js';
-import { forEachPaced, ITEMS_A_PIECE } from '../pacing.js';
-import type { KeyAnswer } from '../plan.js';
+import { forEachPaced, ITEMS_A_PIECE } from '../exec/pacing.js';
+import type { KeyAnswer } from '../exec/plan.js';
 
 /** A part of a course that comes to a result. */
 export type Steps<Result> = Generator<KeyRequest | undefined, Result, KeyAnswer>;

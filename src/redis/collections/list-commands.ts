@@ -1,4 +1,4 @@
-/** Commands for lists: elements in an order (order/ordered.ts), of which a command reads and writes those pages that it is about. */
+/** Commands for lists: elements in an order (order/counted-btree.ts), of which a command reads and writes those pages that it is about. */
 import { EMPTY_BYTES } from '../../base/bytes.js';
 import { nameOf } from '../../store/databases.js';
 import { valuesIn } from '../../store/hashes/hash-answers.js';
@@ -16,14 +16,14 @@ import {
   positive,
   syntaxError,
   word,
-} from '../command.js';
-import { announce, ITEMS_A_PIECE } from '../pacing.js';
-import { ask, type CommandHandler, type HandlerContext, type Plan } from '../plan.js';
-import { type CommandRow, toCommand } from '../planned-command.js';
-import { OK, type Reply } from '../replies.js';
+} from '../exec/command.js';
+import { announce, ITEMS_A_PIECE } from '../exec/pacing.js';
+import { ask, type CommandHandler, type HandlerContext, type Plan } from '../exec/plan.js';
+import { type CommandRow, toCommand } from '../exec/planned-command.js';
+import { OK, type Reply } from '../resp/replies.js';
 import { type HandlerRow, handlerCommand } from './collection-command.js';
 import { type CollectionDraft, openCollection, type Order, type Steps } from './collection-draft.js';
-import { countIn, CountedBTree, ROOT_NAME } from '../../order/ordered.js';
+import { countIn, CountedBTree, ROOT_NAME } from '../../order/counted-btree.js';
 import { A_STEP, type Removal, removingCommand } from './removal-in-steps.js';
 
 const READ: readonly CommandFlag[] = ['readonly'];

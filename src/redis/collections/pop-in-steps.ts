@@ -6,10 +6,10 @@ import { assert } from '../../base/assert.js';
 import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import { databaseOf, keyIn } from '../../store/databases.js';
-import { arg, type Command, integer, word } from '../command.js';
-import { keysAmong } from '../keys-among.js';
-import { Pace } from '../pacing.js';
-import type { Reply } from '../replies.js';
+import { arg, type Command, integer, word } from '../exec/command.js';
+import { keysAmong } from '../exec/key-arguments.js';
+import { Pace } from '../exec/pacing.js';
+import type { Reply } from '../resp/replies.js';
 import { textOf } from '../scripts/program.js';
 
 /** The encoded reply of one pop, and the delivery limit that cut it short (Infinity if none did). */

@@ -10,7 +10,7 @@ import { chunksOf } from '../../service/whole-collections.js';
 import type { Collection } from '../../store/collection.js';
 import type { Field } from '../../store/hashes/fields.js';
 import { ALWAYS, type KeyRequest, type Lifetime, type SeenKey } from '../../store/requests.js';
-import { executeAtomically } from '../commands-at-once.js';
+import { executeAtomically } from '../exec/atomic-commands.js';
 
 export interface WholeCollection {
   readonly of: Collection;

@@ -4,9 +4,9 @@ import { LIMITS } from '../../base/limits.js';
 import { SCAN_END } from '../../store/hashes/buckets.js';
 import { eachFieldIn, type Field, fieldsIn } from '../../store/hashes/fields.js';
 import { pageIn } from '../../store/hashes/hash-answers.js';
-import { CommandError, wrongType } from '../command.js';
-import { ITEMS_A_PIECE, mapPaced, type Paced } from '../pacing.js';
-import { asked } from '../plan.js';
+import { CommandError, wrongType } from '../exec/command.js';
+import { ITEMS_A_PIECE, mapPaced, type Paced } from '../exec/pacing.js';
+import { asked } from '../exec/plan.js';
 import type { Steps } from './collection-draft.js';
 
 /** About what a bucket has: where as much would be read in any case, all is read once. */

@@ -3,9 +3,9 @@ import { LIMITS } from '../../base/limits.js';
 import type { Collection } from '../../store/collection.js';
 import type { Field } from '../../store/hashes/fields.js';
 import { pageIn } from '../../store/hashes/hash-answers.js';
-import { arg, CommandError, integer, syntaxError, word } from '../command.js';
-import { matchesGlob } from '../glob.js';
-import { ask, type Plan } from '../plan.js';
+import { arg, CommandError, integer, syntaxError, word } from '../exec/command.js';
+import { matchesGlob } from '../../base/glob.js';
+import { ask, type Plan } from '../exec/plan.js';
 
 const DEFAULT_COUNT = 10;
 

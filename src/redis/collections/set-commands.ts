@@ -21,12 +21,12 @@ import {
   syntaxError,
   word,
   wrongType,
-} from '../command.js';
-import { repliedFields } from '../large-replies.js';
-import { filterPaced, forEachPaced, mapPaced, type Paced } from '../pacing.js';
-import { ask, asked, type CommandHandler, type HandlerContext, type Plan } from '../plan.js';
-import { type CommandRow, toCommand } from '../planned-command.js';
-import type { Reply } from '../replies.js';
+} from '../exec/command.js';
+import { repliedFields } from '../resp/large-replies.js';
+import { filterPaced, forEachPaced, mapPaced, type Paced } from '../exec/pacing.js';
+import { ask, asked, type CommandHandler, type HandlerContext, type Plan } from '../exec/plan.js';
+import { type CommandRow, toCommand } from '../exec/planned-command.js';
+import type { Reply } from '../resp/replies.js';
 import { type HandlerRow, handlerCommand } from './collection-command.js';
 import type { Steps } from './collection-draft.js';
 import { distinctRandomFields, randomFields } from './random-fields.js';

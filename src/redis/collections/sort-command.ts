@@ -16,12 +16,12 @@ import {
   syntaxError,
   word,
   wrongType,
-} from '../command.js';
-import { ITEMS_A_PIECE, mapPaced, sortPaced } from '../pacing.js';
-import { asked, type CommandHandler } from '../plan.js';
-import type { Reply } from '../replies.js';
+} from '../exec/command.js';
+import { ITEMS_A_PIECE, mapPaced, sortPaced } from '../exec/pacing.js';
+import { asked, type CommandHandler } from '../exec/plan.js';
+import type { Reply } from '../resp/replies.js';
 import { handlerCommand, runHandler } from './collection-command.js';
-import { scatterGather } from './one-by-one.js';
+import { scatterGather } from './scatter-gather.js';
 import type { Steps } from './collection-draft.js';
 import { List } from './list-commands.js';
 import { readAll } from './set-commands.js';

@@ -14,10 +14,10 @@ import {
   syntaxError,
   word,
   wrongType,
-} from '../command.js';
-import { parseDouble } from '../doubles.js';
-import { forEachPaced, mapPaced, type Paced, sortPaced } from '../pacing.js';
-import { asked, type CommandHandler } from '../plan.js';
+} from '../exec/command.js';
+import { parseDouble } from '../resp/doubles.js';
+import { forEachPaced, mapPaced, type Paced, sortPaced } from '../exec/pacing.js';
+import { asked, type CommandHandler } from '../exec/plan.js';
 import { type HandlerRow, handlerCommand } from './collection-command.js';
 import type { Steps } from './collection-draft.js';
 import { readAll } from './set-commands.js';

@@ -14,15 +14,15 @@ import {
   randomCount,
   syntaxError,
   word,
-} from '../command.js';
-import { doubleText, parseDouble } from '../doubles.js';
-import { ask, type CommandHandler, type HandlerContext, type Plan } from '../plan.js';
-import { type CommandRow, toCommand } from '../planned-command.js';
-import type { Reply } from '../replies.js';
+} from '../exec/command.js';
+import { doubleText, parseDouble } from '../resp/doubles.js';
+import { ask, type CommandHandler, type HandlerContext, type Plan } from '../exec/plan.js';
+import { type CommandRow, toCommand } from '../exec/planned-command.js';
+import type { Reply } from '../resp/replies.js';
 import { textOf } from '../scripts/program.js';
 import { type HandlerRow, handlerCommand } from './collection-command.js';
 import type { Steps } from './collection-draft.js';
-import { countIn, ROOT_NAME } from '../../order/ordered.js';
+import { countIn, ROOT_NAME } from '../../order/counted-btree.js';
 import { scanFields } from './scan-fields.js';
 import { fieldOf, memberIn, type ScoredMember, scoreIn, SortedSet } from './sorted-set.js';
 

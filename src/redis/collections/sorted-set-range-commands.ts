@@ -1,10 +1,10 @@
 /** Commands for the members of a sorted set from one place, score or name to another. */
 import { removingRange } from './sorted-set-removal.js';
 import { ALWAYS } from '../../store/requests.js';
-import { arg, type Command, type CommandFlag } from '../command.js';
-import { mapPaced, type Paced, sortPaced } from '../pacing.js';
-import { asked, type CommandHandler } from '../plan.js';
-import type { Reply } from '../replies.js';
+import { arg, type Command, type CommandFlag } from '../exec/command.js';
+import { mapPaced, type Paced, sortPaced } from '../exec/pacing.js';
+import { asked, type CommandHandler } from '../exec/plan.js';
+import type { Reply } from '../resp/replies.js';
 import { type HandlerRow, handlerCommand } from './collection-command.js';
 import type { Steps } from './collection-draft.js';
 import { SortedSet, type ScoredMember } from './sorted-set.js';

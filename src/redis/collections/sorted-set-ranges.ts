@@ -1,7 +1,7 @@
 /** Which members of a sorted set a command is about: by their places, their scores, or, where these are equal, their bytes. */
 import { concatBytes, EMPTY_BYTES } from '../../base/bytes.js';
-import { arg, CommandError, integer, syntaxError, word } from '../command.js';
-import { parseDouble } from '../doubles.js';
+import { arg, CommandError, integer, syntaxError, word } from '../exec/command.js';
+import { parseDouble } from '../resp/doubles.js';
 import type { Steps } from './collection-draft.js';
 import type { ScoredMember, SortedSet } from './sorted-set.js';
 

@@ -1,10 +1,10 @@
 /** Removes ranges of sorted sets, however many members they have: more than a step takes, step by step. */
 import { DcacheError } from '../../base/errors.js';
 import { ALWAYS } from '../../store/requests.js';
-import { arg, type Command, integer } from '../command.js';
-import { announce } from '../pacing.js';
-import { asked } from '../plan.js';
-import type { Reply } from '../replies.js';
+import { arg, type Command, integer } from '../exec/command.js';
+import { announce } from '../exec/pacing.js';
+import { asked } from '../exec/plan.js';
+import type { Reply } from '../resp/replies.js';
 import type { HandlerRow } from './collection-command.js';
 import type { Steps } from './collection-draft.js';
 import { A_STEP, type Removal, removingCommand } from './removal-in-steps.js';

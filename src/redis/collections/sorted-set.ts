@@ -1,15 +1,15 @@
 /**
  * A sorted set: its members in the order of their scores, and of their bytes where these are equal, and beside it a field with the score of each.
  *
- *   element := score(8 bytes) member          of the order (order/ordered.ts)
+ *   element := score(8 bytes) member          of the order (order/counted-btree.ts)
  *   'm' member := score(8 bytes)              fields
  *
  * The bytes of scores compare as the numbers do: a double without its sign does, as an integer.
  */
 import { concatBytes, fromLatin1, toLatin1 } from '../../base/bytes.js';
 import { type CollectionDraft, openCollection, type Order, type Steps } from './collection-draft.js';
-import { CountedBTree } from '../../order/ordered.js';
-import { announce, ITEMS_A_PIECE, mapPaced } from '../pacing.js';
+import { CountedBTree } from '../../order/counted-btree.js';
+import { announce, ITEMS_A_PIECE, mapPaced } from '../exec/pacing.js';
 
 export interface ScoredMember {
   readonly member: Uint8Array;

@@ -1,13 +1,13 @@
 /** Commands for the entries of streams. */
 import { valuesIn } from '../../store/hashes/hash-answers.js';
-import { arg, type Command, CommandError, type CommandFlag, integer, syntaxError, word } from '../command.js';
-import { announce, mapPaced } from '../pacing.js';
-import { ask, type CommandHandler, type HandlerContext, type Plan } from '../plan.js';
-import { type CommandRow, toCommand } from '../planned-command.js';
-import { OK, type Reply } from '../replies.js';
+import { arg, type Command, CommandError, type CommandFlag, integer, syntaxError, word } from '../exec/command.js';
+import { announce, mapPaced } from '../exec/pacing.js';
+import { ask, type CommandHandler, type HandlerContext, type Plan } from '../exec/plan.js';
+import { type CommandRow, toCommand } from '../exec/planned-command.js';
+import { OK, type Reply } from '../resp/replies.js';
 import { type HandlerRow, handlerCommand } from './collection-command.js';
 import type { Steps } from './collection-draft.js';
-import { countIn, ROOT_NAME } from '../../order/ordered.js';
+import { countIn, ROOT_NAME } from '../../order/counted-btree.js';
 import { A_STEP, removingCommand, removingNamed } from './removal-in-steps.js';
 import { type Entry, Stream } from './stream.js';
 import { idOf, idText, invalidId, MAX_HALF, MAX_ID, msOf, readId, readRange } from './stream-id.js';

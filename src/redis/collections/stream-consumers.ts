@@ -3,7 +3,7 @@
  * consumers that it concerns. Fields of the group with number N:
  *
  *   'n' N ':' name := consumer
- *   'u' N ':' ...      a sorted order (order/ordered.ts) of number(6 bytes) name, which lists the consumers and finds one by its number
+ *   'u' N ':' ...      a sorted order (order/counted-btree.ts) of number(6 bytes) name, which lists the consumers and finds one by its number
  *   consumer := number(varint) length(varint) name seen ms(varint) active ms(varint) pending(varint)
  *
  * Earlier versions keep all consumers inline, in the state field of the group. Both forms are read, also side by side, and each command
@@ -13,7 +13,7 @@ import { ByteReader } from '../../base/byte-reader.js';
 import { ByteWriter } from '../../base/byte-writer.js';
 import { bytesEqual, concatBytes, toLatin1 } from '../../base/bytes.js';
 import { DcacheError } from '../../base/errors.js';
-import { CountedBTree } from '../../order/ordered.js';
+import { CountedBTree } from '../../order/counted-btree.js';
 import { type Fields, fieldsWith, type Order, type Steps } from './collection-draft.js';
 
 export interface Consumer {

@@ -10,9 +10,9 @@ import {
   integerFrom,
   syntaxError,
   word,
-} from '../command.js';
-import type { CommandHandler, HandlerContext } from '../plan.js';
-import { OK, type Reply } from '../replies.js';
+} from '../exec/command.js';
+import type { CommandHandler, HandlerContext } from '../exec/plan.js';
+import { OK, type Reply } from '../resp/replies.js';
 import { type HandlerRow, handlerCommand } from './collection-command.js';
 import type { Steps } from './collection-draft.js';
 import { A_STEP, type Removal, removingCommand, removingNamed } from './removal-in-steps.js';

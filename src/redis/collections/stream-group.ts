@@ -2,7 +2,7 @@
  * A consumer group of a stream: each entry goes to one consumer, and is pending until it is acknowledged. Fields of the group with number N:
  *
  *   'c' N := last ID(16) entries read + 1(varint; 0: unknown) next consumer number(varint) inline consumer*     (stream-consumers.ts)
- *   'o' N ':' ...      the pending entries, a sorted order (order/ordered.ts) of ID(16) [delivery]
+ *   'o' N ':' ...      the pending entries, a sorted order (order/counted-btree.ts) of ID(16) [delivery]
  *   'x' N ':' ...      their index by consumer, a sorted order of consumer number(6) ID(16)
  *   'i' N ':' ID := delivery
  *   delivery := consumer number(varint) delivered ms(varint) deliveries(varint)
@@ -14,7 +14,7 @@
 import { ByteReader } from '../../base/byte-reader.js';
 import { ByteWriter } from '../../base/byte-writer.js';
 import { bytesEqual, concatBytes, EMPTY_BYTES, toLatin1 } from '../../base/bytes.js';
-import { CountedBTree, ROOT_NAME } from '../../order/ordered.js';
+import { CountedBTree, ROOT_NAME } from '../../order/counted-btree.js';
 import { type CollectionDraft, fieldsWith, type Order, type Steps } from './collection-draft.js';
 import {
   byName,

@@ -1,5 +1,5 @@
 /** The name of an entry of a stream, `1700000000000-0`: 64 bits of milliseconds and 64 of a number, here as one integer. */
-import { CommandError } from '../command.js';
+import { CommandError } from '../exec/command.js';
 
 const HALF_BITS = 64n;
 export const MAX_HALF = 2n ** HALF_BITS - 1n;

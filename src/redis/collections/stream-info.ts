@@ -1,8 +1,8 @@
 /** XINFO: what there is to know of a stream. */
 import { nameOf } from '../../store/databases.js';
-import { arg, type Command, CommandError, integer, syntaxError, word } from '../command.js';
-import type { CommandHandler } from '../plan.js';
-import type { Reply } from '../replies.js';
+import { arg, type Command, CommandError, integer, syntaxError, word } from '../exec/command.js';
+import type { CommandHandler } from '../exec/plan.js';
+import type { Reply } from '../resp/replies.js';
 import { handlerCommand } from './collection-command.js';
 import type { Steps } from './collection-draft.js';
 import { Stream } from './stream.js';

@@ -1,7 +1,7 @@
 /**
  * A stream: its entries in the order of their names.
  *
- *   element := name(16 bytes) (length(varint) bytes)*             of the order (order/ordered.ts): fields and values
+ *   element := name(16 bytes) (length(varint) bytes)*             of the order (order/counted-btree.ts): fields and values
  *   's' := last name(16) last deleted name(16) added(varint) [stamp(8)]
  *   'g' := next number(varint) (number(varint) length(varint) name)*         groups (stream-group.ts)
  *
@@ -12,9 +12,9 @@ import { ByteReader } from '../../base/byte-reader.js';
 import { ByteWriter } from '../../base/byte-writer.js';
 import { bytesEqual, ByteSlab, EMPTY_BYTES, toLatin1 } from '../../base/bytes.js';
 import { type CollectionDraft, openCollection, type Order, type Steps } from './collection-draft.js';
-import { CountedBTree, ROOT_NAME } from '../../order/ordered.js';
-import { announce, mapPaced } from '../pacing.js';
-import type { HandlerContext } from '../plan.js';
+import { CountedBTree, ROOT_NAME } from '../../order/counted-btree.js';
+import { announce, mapPaced } from '../exec/pacing.js';
+import type { HandlerContext } from '../exec/plan.js';
 import { Group } from './stream-group.js';
 import { idBytes, idIn, MAX_ID } from './stream-id.js';
 

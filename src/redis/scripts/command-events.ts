@@ -3,9 +3,9 @@
  * and a trim both write pages. What those with a plan have done is in store/watch/key-events.ts.
  */
 import type { EventClass, KeyEvent } from '../../store/requests.js';
-import { type Command, word } from '../command.js';
-import { keysAmong } from '../keys-among.js';
-import { isList, type Reply } from '../replies.js';
+import { type Command, word } from '../exec/command.js';
+import { keysAmong } from '../exec/key-arguments.js';
+import { isList, type Reply } from '../resp/replies.js';
 
 /** A command, and the keys as they are around it. */
 export interface CommandContext {

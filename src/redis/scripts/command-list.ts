@@ -7,9 +7,9 @@ import type { PinnedValue, Script } from '../../store/requests.js';
 import type { ScriptAnswer } from '../../store/scripts.js';
 import type { KeyWatch } from '../../store/watch/key-watch.js';
 import { stampIn, STATE_NAME } from '../collections/stream.js';
-import { writtenInPieces } from '../large-replies.js';
-import type { Paced } from '../pacing.js';
-import { type Protocol, type Reply, replyBytes, type ReplySink, writeReply } from '../replies.js';
+import { writtenInPieces } from '../resp/large-replies.js';
+import type { Paced } from '../exec/pacing.js';
+import { type Protocol, type Reply, replyBytes, type ReplySink, writeReply } from '../resp/replies.js';
 import { commandTimeSliced, commandWithin, type CommandsWithin, readWithin } from './commands-within.js';
 import { type CommandList, encodeReplies, listedScriptIn, type WatchedKey } from './program.js';
 

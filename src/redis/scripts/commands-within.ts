@@ -3,8 +3,8 @@ import { EMPTY_BYTES } from '../../base/bytes.js';
 import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import { namesOf } from '../../store/commands/change-hash.js';
-import type { TransactionOverlay } from '../../store/draft-store.js';
-import { mayUseKey } from '../../cluster/users.js';
+import type { TransactionOverlay } from '../../store/overlay/transaction-overlay.js';
+import { mayUseKey } from '../../cluster/users/users.js';
 import { nameOf } from '../../store/databases.js';
 import type { BuiltKeys } from '../../store/scripts.js';
 import {
@@ -17,13 +17,13 @@ import {
   requestBytes,
 } from '../../store/requests.js';
 import { eventsOf } from '../../store/watch/key-events.js';
-import { unsupportedReason } from '../absent-commands.js';
-import { arg, type Command, CommandError, waysTogether } from '../command.js';
-import { databaseNumber, NOT_YET } from '../database-number.js';
-import type { DeliveryQuota } from '../delivery-quota.js';
-import { inDatabase } from '../keys-among.js';
-import { failureReply } from '../outcomes.js';
-import type { Paced } from '../pacing.js';
+import { unsupportedReason } from '../commands/unsupported-commands.js';
+import { arg, type Command, CommandError, waysTogether } from '../exec/command.js';
+import { databaseNumber, NOT_YET } from '../exec/database-number.js';
+import type { DeliveryQuota } from '../exec/delivery-quota.js';
+import { inDatabase } from '../exec/key-arguments.js';
+import { failureReply } from '../resp/error-replies.js';
+import type { Paced } from '../exec/pacing.js';
 import {
   type CommandHandler,
   type HandlerContext,
@@ -31,9 +31,9 @@ import {
   driveHandlerPaced,
   type Plan,
   toReplies,
-} from '../plan.js';
-import { OK, type Reply, replyBytes } from '../replies.js';
-import { mayCreateKeys } from '../unstorable-keys.js';
+} from '../exec/plan.js';
+import { OK, type Reply, replyBytes } from '../resp/replies.js';
+import { mayCreateKeys } from '../exec/unstorable-keys.js';
 import { witness } from './command-events.js';
 import type { KeyLists } from './key-lists.js';
 import type { OnWrite } from './memory-claim.js';

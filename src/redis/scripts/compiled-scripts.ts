@@ -3,7 +3,7 @@ import { createHash } from 'node:crypto';
 import { LIMITS } from '../../base/limits.js';
 import type { Interpreter } from '../../lua/interpreter.js';
 import type { LuaFunction } from '../../lua/values.js';
-import { CommandError } from '../command.js';
+import { CommandError } from '../exec/command.js';
 import { shebangFlags } from './shebang.js';
 
 /** The bound on their text: as functions they take a few hundred times as much. */

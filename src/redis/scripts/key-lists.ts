@@ -4,11 +4,11 @@
  */
 import { fromLatin1, toHex } from '../../base/bytes.js';
 import { LIMITS } from '../../base/limits.js';
-import { mayUseKey } from '../../cluster/users.js';
+import { mayUseKey } from '../../cluster/users/users.js';
 import { databaseOf, nameOf } from '../../store/databases.js';
-import type { TransactionOverlay } from '../../store/draft-store.js';
-import { CommandError } from '../command.js';
-import { literalPrefix, matchesGlob } from '../glob.js';
+import type { TransactionOverlay } from '../../store/overlay/transaction-overlay.js';
+import { CommandError } from '../exec/command.js';
+import { literalPrefix, matchesGlob } from '../../base/glob.js';
 import { type KeyList, type ScriptScope, textOf } from './program.js';
 
 export type WantedList = Omit<KeyList, 'names'>;

@@ -3,8 +3,8 @@ import { LIMITS } from '../../base/limits.js';
 import { integerOf } from '../../lua/format.js';
 import { general } from '../../lua/number-text.js';
 import { LuaTable, type Value } from '../../lua/values.js';
-import { doubleText } from '../doubles.js';
-import type { Protocol, Reply } from '../replies.js';
+import { doubleText } from '../resp/doubles.js';
+import type { Protocol, Reply } from '../resp/replies.js';
 import { textOf } from './program.js';
 
 /** The result of a script is larger than it may be. */

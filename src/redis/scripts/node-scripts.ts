@@ -1,6 +1,6 @@
 /** What a node has for the scripts of all its Redis clients. */
 import type { KeyWatch } from '../../store/watch/key-watch.js';
-import { COMMANDS } from '../command-table.js';
+import { COMMANDS } from '../commands/command-table.js';
 import { PlainScripts } from './plain-scripts.js';
 import type { ScriptLog } from './redis-library.js';
 import { ScriptRunner } from './script-runner.js';

@@ -2,7 +2,7 @@
  * Scripts of which their text says that they use no other keys than those that they declare: every call in them is written `redis.call('GET', KEYS[1])`.
  * They let the commands of their connection for other keys go by. Any other may build keys, and so keeps its place among all.
  */
-import type { Command } from '../command.js';
+import type { Command } from '../exec/command.js';
 import { textOf } from './program.js';
 
 /** `redis` wherever it stands, with the command and what follows where that is a declared key. */

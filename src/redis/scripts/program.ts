@@ -6,7 +6,7 @@ import { ByteReader } from '../../base/byte-reader.js';
 import { ByteWriter } from '../../base/byte-writer.js';
 import { bytesEqual, EMPTY_BYTES, fromLatin1, toLatin1 } from '../../base/bytes.js';
 import type { Script, SeenKey } from '../../store/requests.js';
-import type { Protocol } from '../replies.js';
+import type { Protocol } from '../resp/replies.js';
 
 export interface Program {
   readonly text: Uint8Array;

@@ -4,9 +4,9 @@ import type { Logger } from '../../base/log.js';
 import type { Arguments, Builtin } from '../../lua/arguments.js';
 import { general, stepsToWrite } from '../../lua/number-text.js';
 import { LuaTable, LuaError, NOTHING, type Value, type Values } from '../../lua/values.js';
-import { REDIS_VERSION } from '../connection-commands.js';
-import { mapPaced, type Paced } from '../pacing.js';
-import { isError, isList, type Protocol, type Reply } from '../replies.js';
+import { REDIS_VERSION } from '../commands/connection-commands.js';
+import { mapPaced, type Paced } from '../exec/pacing.js';
+import { isError, isList, type Protocol, type Reply } from '../resp/replies.js';
 import { luaValue } from './lua-replies.js';
 
 /** Where `redis.log` goes, and defects. */

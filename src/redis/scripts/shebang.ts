@@ -1,5 +1,5 @@
 /** The first line of a script, in which it may declare flags: `#!lua flags=no-writes`. */
-import { CommandError } from '../command.js';
+import { CommandError } from '../exec/command.js';
 
 /** Those of Redis. Only `no-writes` and `allow-oom` change anything here. */
 const FLAGS = new Set(['no-writes', 'allow-oom', 'allow-stale', 'no-cluster', 'allow-cross-slot-keys']);

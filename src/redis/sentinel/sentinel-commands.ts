@@ -1,11 +1,11 @@
 /** The command table of the Sentinel port: `SENTINEL`, its own `INFO` and `ROLE`, and the connection commands of the data port. */
 import type { Master } from '../../cluster/discovery/discovery-view.js';
-import { COMMANDS } from '../command-table.js';
-import { helpOf } from '../command-rows.js';
-import { arg, type Command, CommandError, NO_KEYS, word } from '../command.js';
-import { HUNG_UP, type RedisClient } from '../redis-client.js';
-import { OK, type Reply } from '../replies.js';
-import { introspectionCommands, PROCESS_SECTIONS } from '../server-commands.js';
+import { COMMANDS } from '../commands/command-table.js';
+import { helpOf } from '../exec/command-rows.js';
+import { arg, type Command, CommandError, NO_KEYS, word } from '../exec/command.js';
+import { HUNG_UP, type RedisClient } from '../server/redis-client.js';
+import { OK, type Reply } from '../resp/replies.js';
+import { introspectionCommands, PROCESS_SECTIONS } from '../commands/server-commands.js';
 import { describeMaster, describePeer, sentinelInfo } from './sentinel-replies.js';
 import { hostAndPort, type Sentinel } from './sentinel.js';
 

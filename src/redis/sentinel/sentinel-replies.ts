@@ -4,7 +4,7 @@
  */
 import type { DirectoryNode } from '../../cluster/discovery/directory.js';
 import type { Master } from '../../cluster/discovery/discovery-view.js';
-import type { Reply } from '../replies.js';
+import type { Reply } from '../resp/replies.js';
 import { FAILOVER_TIMEOUT_MS, hostAndPort, type Sentinel } from './sentinel.js';
 
 type Fields = Readonly<Record<string, string | number>>;

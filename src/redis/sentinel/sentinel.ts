@@ -5,7 +5,7 @@ import type { DirectoryNode, FailoverRequest } from '../../cluster/discovery/dir
 import { type DiscoveryView, type Master, NO_DISCOVERY } from '../../cluster/discovery/discovery-view.js';
 import type { Subject, Subscriber } from '../../links/pubsub/channels.js';
 import type { AuthContext } from '../../service/access.js';
-import type { Broker } from '../subscriptions.js';
+import type { Broker } from '../server/subscriptions.js';
 import { SentinelEvents } from './sentinel-events.js';
 
 /** A failover request may be lost, so it is repeated at this interval. */

@@ -1,9 +1,9 @@
 /** What CLIENT has for clients that cache what they read: TRACKING, CACHING, TRACKINGINFO and GETREDIR. Arguments are those behind that word. */
 import { fromLatin1 } from '../../base/bytes.js';
 import { LIMITS } from '../../base/limits.js';
-import { arg, CommandError, integer, syntaxError, word } from '../command.js';
-import type { RedisClient } from '../redis-client.js';
-import { OK, type Reply } from '../replies.js';
+import { arg, CommandError, integer, syntaxError, word } from '../exec/command.js';
+import type { RedisClient } from '../server/redis-client.js';
+import { OK, type Reply } from '../resp/replies.js';
 import { Tracking, type TrackingOptions } from './tracking.js';
 
 /** @param args behind ON */

@@ -6,13 +6,13 @@
  */
 import { fromLatin1, toLatin1 } from '../../base/bytes.js';
 import { LIMITS } from '../../base/limits.js';
-import { mayUseKey } from '../../cluster/users.js';
+import { mayUseKey } from '../../cluster/users/users.js';
 import type { Tracker } from '../../service/tracking/tracked-keys.js';
 import { nameOf } from '../../store/databases.js';
-import type { Command } from '../command.js';
-import { keysAmong } from '../keys-among.js';
-import type { RedisClient } from '../redis-client.js';
-import { isError, type Reply, writtenReply } from '../replies.js';
+import type { Command } from '../exec/command.js';
+import { keysAmong } from '../exec/key-arguments.js';
+import type { RedisClient } from '../server/redis-client.js';
+import { isError, type Reply, writtenReply } from '../resp/replies.js';
 
 export interface TrackingOptions {
   readonly mode: 'default' | 'bcast' | 'optin' | 'optout';

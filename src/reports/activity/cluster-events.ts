@@ -1,5 +1,5 @@
 /** What has happened to the nodes of a cluster lately, as one of them has seen it: who failed, came, went, leads, and got whose places. Pure. */
-import type { ClusterMap } from '../../cluster/cluster-map.js';
+import type { ClusterMap } from '../../cluster/map/cluster-map.js';
 import type { ClusterView } from '../../cluster/view.js';
 
 export interface ClusterEvent {

@@ -2,7 +2,7 @@
 import { assert } from '../../base/assert.js';
 import { EMPTY_BYTES, toLatin1 } from '../../base/bytes.js';
 import { shownName } from '../../store/databases.js';
-import type { LargeValue } from '../../store/largest-values.js';
+import type { LargeValue } from '../../store/segments/largest-values.js';
 import type { AuthContext } from '../../service/access.js';
 import { totalResidentBytes } from '../resident.js';
 import type { ClusterEvent } from './cluster-events.js';

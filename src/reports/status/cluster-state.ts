@@ -1,7 +1,7 @@
 /** Whether a cluster of ecc mode serves, what it bears, and what it has lost, by its report. Pure. */
-import type { MapReport } from '../../cluster/map-report.js';
+import type { MapReport } from '../../cluster/map/map-report.js';
 import { serviceState, type ServiceState } from '../../cluster/service-state.js';
-import { zonesMayFail } from '../../cluster/zones.js';
+import { zonesMayFail } from '../../cluster/placement/zones.js';
 import type { ClusterReport } from '../cluster-report.js';
 
 /** What may fail in ecc mode while everything is served; nothing while it is not. For programs. */

@@ -1,7 +1,7 @@
 /** `cluster recover --explain`: what a cluster lacks, what is being done about it, in which order and why, in plain words. Pure. */
 import type { ClusterReport, NodeReport } from '../cluster-report.js';
 import { assertNever } from '../../base/assert.js';
-import type { MapReport } from '../../cluster/map-report.js';
+import type { MapReport } from '../../cluster/map/map-report.js';
 import type { RecoveringNode } from '../../recovery/recovery-state.js';
 import { lostGroups, reportsLoss } from './cluster-state.js';
 import { aboutHost, joinCommand, replaceCommand } from './start-command.js';

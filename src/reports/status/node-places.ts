@@ -1,7 +1,7 @@
 /** What a node has in the groups of ecc mode, and who would take its places, by the word of the cluster. Pure. */
 import { PLACEMENT_CLUSTER_VERSION } from '../../cluster/cluster-version.js';
-import { assignPositions, type GroupPositions } from '../../cluster/place-allotment.js';
-import { shardPositionsHeld } from '../../cluster/places.js';
+import { assignPositions, type GroupPositions } from '../../cluster/placement/position-assignment.js';
+import { shardPositionsHeld } from '../../cluster/placement/shard-counts.js';
 import type { ClusterReport, NodeReport } from '../cluster-report.js';
 
 export interface NodePart {
@@ -41,7 +41,7 @@ export interface Successors {
   readonly withoutRoom: number;
 }
 
-/** Who would get the places of that node if it were given up now, as cluster/replacement-plan.ts chooses. */
+/** Who would get the places of that node if it were given up now, as cluster/placement/replacement-plan.ts chooses. */
 export function successorsOf(report: ClusterReport, nodeId: string): Successors {
   const groups = placesOfGroups(report);
   const others = report.nodes.filter((node) => node.up && node.nodeId !== nodeId);

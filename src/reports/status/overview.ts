@@ -4,7 +4,7 @@
  */
 import { presentLine } from '../../base/bytes.js';
 import { legible } from '../../base/legible.js';
-import type { MapReport } from '../../cluster/map-report.js';
+import type { MapReport } from '../../cluster/map/map-report.js';
 import { recoveryState } from '../../recovery/recovery-state.js';
 import {
   hottestOf,

@@ -1,6 +1,6 @@
 /** The state of a cluster in sentences: `cluster status`, `cluster recover` and the page of each node say the same. Pure. */
 import { presentBytes, presentTime } from '../../base/amounts.js';
-import type { MapReport } from '../../cluster/map-report.js';
+import type { MapReport } from '../../cluster/map/map-report.js';
 import { removedHolders } from '../../cluster/redundancy.js';
 import { describeService } from '../../cluster/service-state.js';
 import { recoveryProgress, type NodeRecovery } from '../../recovery/recovery-progress.js';

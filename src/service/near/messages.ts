@@ -2,7 +2,7 @@
  * What a near cache and a node say to each other (docs/replication.md, I30). One link carries both ways in order, and the rule builds on that:
  * each `read` and `renew` is answered or put off before the next, and whoever hears that a promise goes on has heard of all recalls before it.
  */
-import type { InvalidatedKeys } from '../../store/watch/recalls.js';
+import type { InvalidatedKeys } from '../../store/watch/invalidations.js';
 
 /** The longest that a promise lasts, from when it was asked for. */
 export const PROMISE_MS = 300;

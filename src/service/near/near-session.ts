@@ -6,7 +6,7 @@ import type { Holdable, Holder, NearHolds } from '../../actors/ecc/partition/nea
 import type { Scheduler } from '../../actors/runtime/scheduler.js';
 import { assertNever } from '../../base/assert.js';
 import type { Counter, Metrics } from '../../base/metrics.js';
-import { ALL_KEYS, Invalidation, type InvalidatedKeys } from '../../store/watch/recalls.js';
+import { ALL_KEYS, Invalidation, type InvalidatedKeys } from '../../store/watch/invalidations.js';
 import {
   type Found,
   type HeldKey,

@@ -7,7 +7,7 @@ import type { Scheduler } from '../../actors/runtime/scheduler.js';
 import { copyBytes, toLatin1 } from '../../base/bytes.js';
 import { nameOf } from '../../store/databases.js';
 import type { KeyWatch, KeyWatcher } from '../../store/watch/key-watch.js';
-import { Invalidation } from '../../store/watch/recalls.js';
+import { Invalidation } from '../../store/watch/invalidations.js';
 
 export interface InterestChange {
   /** `prefixes`: of names in any database, in place of those before. */

@@ -1,11 +1,11 @@
 /**
- * The clients of this node that wait until a key has something for them. Each stands in a line at the node that leads the key (lines.ts),
+ * The clients of this node that wait until a key has something for them. Each stands in a line at the node that leads the key (wait-queues.ts),
  * and tries when it is his turn. When another node leads it, or the link breaks, he joins the line anew with the time that he began at.
  * Nothing is asked while nothing happens.
  */
 import type { Scheduler } from '../../actors/runtime/scheduler.js';
 import { leaderOfKey, type Topology, type TopologyUpdates } from '../topology.js';
-import type { WaitQueueOwner, Ticket } from './lines.js';
+import type { WaitQueueOwner, Ticket } from './wait-queues.js';
 
 /** `unsure`: the key could not be asked, and nothing is taken. */
 export type Finding<Result> = { readonly result: Result } | 'nothing' | 'unsure';

@@ -17,9 +17,9 @@ import type {
 } from '../requests.js';
 import type { Collection } from '../collection.js';
 import type { HashDraft } from '../hashes/hash-draft.js';
-import type { SegmentStore } from '../segment-store.js';
-import type { FragmentRun } from '../values.js';
-import type { StoredEntry } from '../stored-entry.js';
+import type { SegmentStore } from '../segments/segment-store.js';
+import type { FragmentRun } from '../segments/values.js';
+import type { StoredEntry } from '../segments/stored-entry.js';
 import type { Present } from './write-options.js';
 
 /** Writes that may be part of a transaction. */
@@ -71,7 +71,7 @@ export type ValueWriteCommand<Type extends SingleWrite> = KeyCommand<RequestOf<T
   decide(keys: ValueKeys, request: RequestOf<Type>): WriteReply;
 };
 
-/** What commands about strings and about keys as such find and change: of a store, or of a draft (drafts/drafted-key.ts). */
+/** What commands about strings and about keys as such find and change: of a store, or of a draft (drafts/overlay-key.ts). */
 export interface ValueKeys {
   /** Its `entry` is what `find` has found last. */
   readonly segments: Pick<SegmentStore, 'delete' | 'setExpiry' | 'dropRun'> & {

@@ -35,7 +35,7 @@ export function checkRequest(request: KvRequest): void {
   commandOf(request).check(request);
 }
 
-/** Whether a cluster must not be asked for it before it has version 2 (service/by-old-requests.ts). */
+/** Whether a cluster must not be asked for it before it has version 2 (service/old-request-emulation.ts). */
 export function isOfVersion2(request: KvRequest): boolean {
   return commandOf(request).isOfVersion2(request);
 }

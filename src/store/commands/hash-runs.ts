@@ -6,9 +6,9 @@ import { bytesEqual, toLatin1 } from '../../base/bytes.js';
 import { BucketMissing, type HashDraft, stepsFor } from '../hashes/hash-draft.js';
 import { decodeHashHead } from '../hashes/hash-head.js';
 import { bucketBytesFor, type HashCost, NO_COST } from '../hashes/hash-store.js';
-import { RECORD_BUCKET, RECORD_HASH_HEAD, recordBytes } from '../record.js';
+import { RECORD_BUCKET, RECORD_HASH_HEAD, recordBytes } from '../segments/record.js';
 import type { HashChange, KeyReply, KeyRequest } from '../requests.js';
-import type { SegmentStore } from '../segment-store.js';
+import type { SegmentStore } from '../segments/segment-store.js';
 import { applyChange, changedBytes } from './change-hash.js';
 import type { Keyspace } from './command.js';
 

@@ -2,7 +2,7 @@
 import { fromLatin1, toLatin1 } from '../../base/bytes.js';
 import { decodeInteger, encodeInteger, formatDecimal, isInt64, MAX_LENGTH, parseDecimal } from '../number-values.js';
 import { checkKey, invalid, rejected, type Rejection } from '../requests.js';
-import type { StoredEntry } from '../stored-entry.js';
+import type { StoredEntry } from '../segments/stored-entry.js';
 import type { ValueWriteCommand } from './command.js';
 
 const KIND = { increment: 4, add: 12 } as const;

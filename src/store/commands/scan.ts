@@ -1,7 +1,7 @@
 /** Requests about all keys. What `scan` and `count` answer is decided by their store (scan-page.ts), and so is a `flush`. */
 import { LIMITS } from '../../base/limits.js';
 import { ALL_DATABASES } from '../databases.js';
-import { FIRST_TAG } from '../hash-index.js';
+import { FIRST_TAG } from '../index/hash-index.js';
 import { checkWhole, invalid } from '../requests.js';
 import type { Command, LoggedCommand, RequestOf } from './command.js';
 

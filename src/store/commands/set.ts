@@ -1,6 +1,6 @@
 import { packedLength } from '../../compression/value-packer.js';
 import { checkKey, checkValueBytes } from '../requests.js';
-import type { FragmentRun } from '../values.js';
+import type { FragmentRun } from '../segments/values.js';
 import type { ValueWriteCommand } from './command.js';
 import {
   checkCondition,

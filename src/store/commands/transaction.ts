@@ -4,7 +4,7 @@ import { type ByteReader, MalformedBytes } from '../../base/byte-reader.js';
 import { EMPTY_BYTES, toLatin1 } from '../../base/bytes.js';
 import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
-import { RECORD_VALUE, recordBytes } from '../record.js';
+import { RECORD_VALUE, recordBytes } from '../segments/record.js';
 import {
   checkKey,
   checkWhole,

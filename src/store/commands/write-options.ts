@@ -3,8 +3,8 @@ import { assertNever } from '../../base/assert.js';
 import { type ByteReader, MalformedBytes } from '../../base/byte-reader.js';
 import type { ByteWriter } from '../../base/byte-writer.js';
 import { LIMITS } from '../../base/limits.js';
-import type { LogTime } from '../log-clock.js';
-import { MAX_48_BITS } from '../record.js';
+import type { LogTime } from '../log/log-clock.js';
+import { MAX_48_BITS } from '../segments/record.js';
 import { ALWAYS, checkWhole, type Condition, FOREVER, type Lifetime, type LifetimeCondition } from '../requests.js';
 
 /** What a write is decided on: the newest value of its key that is not over. */

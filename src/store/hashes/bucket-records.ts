@@ -5,10 +5,10 @@
  *   small, whatever there is below it. Before cluster version 5 the head listed such buckets; they are read as they are until they change.
  * - A collection that is renamed keeps its home, so that no bucket is written. One more record, the *signpost*, then leads from buckets to the key.
  */
-import { decodeHeadValue } from '../fragments.js';
-import type { Location } from '../layout.js';
-import type { PartitionStore } from '../partition-store.js';
-import { isHead, RECORD_BUCKET, RECORD_HEAD, type RecordView } from '../record.js';
+import { decodeHeadValue } from '../segments/fragments.js';
+import type { Location } from '../segments/layout.js';
+import type { PartitionStore } from '../segments/partition-store.js';
+import { isHead, RECORD_BUCKET, RECORD_HEAD, type RecordView } from '../segments/record.js';
 import { decodeHashHead, type HashHead } from './hash-head.js';
 
 /** As many kilobytes as a store has. */

@@ -6,7 +6,7 @@
  * Several of these one behind the other are one again. Their bytes are trusted: only this file writes them.
  */
 import { ByteSlab } from '../../base/bytes.js';
-import { copyBytes, varintBytes, writeVarint } from '../record.js';
+import { copyBytes, varintBytes, writeVarint } from '../segments/record.js';
 
 export interface Field {
   readonly name: Uint8Array;

@@ -11,7 +11,7 @@ import { ByteWriter } from '../../base/byte-writer.js';
 import { ByteSlab } from '../../base/bytes.js';
 import { LIMITS } from '../../base/limits.js';
 import { type Collection, collectionNumber, collectionOf } from '../collection.js';
-import { copyBytes, varintBytes, writeVarint } from '../record.js';
+import { copyBytes, varintBytes, writeVarint } from '../segments/record.js';
 import type { FieldQuery } from '../requests.js';
 import { bucketOf, scanPositionOf, SCAN_END, stretchAt } from './buckets.js';
 import { type Field, FieldCursor, fieldsIn } from './fields.js';

@@ -3,7 +3,7 @@ import type { Collection } from '../collection.js';
 import { BucketMissing, type HashDraft } from './hash-draft.js';
 import type { StoredHash } from './hash-store.js';
 import { wrongTypeError } from '../requests.js';
-import type { SegmentStore } from '../segment-store.js';
+import type { SegmentStore } from '../segments/segment-store.js';
 
 /**
  * Changes the hash that `key` has, or gives it one, as `edit` says; all of it is one step. Without fields it ends. `version` is for what has changed. What

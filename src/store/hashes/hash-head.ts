@@ -8,8 +8,8 @@
  */
 import { ByteReader } from '../../base/byte-reader.js';
 import { ByteWriter } from '../../base/byte-writer.js';
-import { decodeHeadValue, encodeHeadValue, HEAD_VALUE_BYTES } from '../fragments.js';
-import type { RecordView } from '../record.js';
+import { decodeHeadValue, encodeHeadValue, HEAD_VALUE_BYTES } from '../segments/fragments.js';
+import type { RecordView } from '../segments/record.js';
 
 export interface HashHead {
   /** Version of the records of its buckets. */

@@ -8,15 +8,22 @@ import { concatBytes, EMPTY_BYTES } from '../../base/bytes.js';
 import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import { type Collection, collectionNumber } from '../collection.js';
-import { HEAD_VALUE_BYTES } from '../fragments.js';
-import type { Location, SegmentLayout } from '../layout.js';
-import type { LocationCommands } from '../location-commands.js';
+import { HEAD_VALUE_BYTES } from '../segments/fragments.js';
+import type { Location, SegmentLayout } from '../segments/layout.js';
+import type { LocationCommands } from '../segments/location-commands.js';
 import type { MemoryCap } from '../reclaim/memory-cap.js';
-import type { PartitionStore } from '../partition-store.js';
-import type { Placement } from '../placement.js';
-import { RECORD_BUCKET, RECORD_HASH, RECORD_HASH_HEAD, recordBytes, RecordRefs, RecordView } from '../record.js';
-import type { SpaceAllocator } from '../reclaim/making-room.js';
-import type { Values } from '../values.js';
+import type { PartitionStore } from '../segments/partition-store.js';
+import type { Placement } from '../segments/placement.js';
+import {
+  RECORD_BUCKET,
+  RECORD_HASH,
+  RECORD_HASH_HEAD,
+  recordBytes,
+  RecordRefs,
+  RecordView,
+} from '../segments/record.js';
+import type { SpaceAllocator } from '../reclaim/space-allocator.js';
+import type { Values } from '../segments/values.js';
 import {
   BucketRecords,
   encodePieceCount,

@@ -10,13 +10,13 @@
  *
  * I1: a record that is moved is the newest of its key, because only the newest is live when this runs.
  */
-import { locationAt } from '../layout.js';
-import type { LocationCommands } from '../location-commands.js';
+import { locationAt } from '../segments/layout.js';
+import type { LocationCommands } from '../segments/location-commands.js';
 import type { MemoryCap } from './memory-cap.js';
-import type { PartitionStore } from '../partition-store.js';
-import type { Placement } from '../placement.js';
-import { RecordView } from '../record.js';
-import { type Head, HEADS, type Segment } from '../segment.js';
+import type { PartitionStore } from '../segments/partition-store.js';
+import type { Placement } from '../segments/placement.js';
+import { RecordView } from '../segments/record.js';
+import { type Head, HEADS, type Segment } from '../segments/segment.js';
 
 /**
  * The share of live bytes that cleaning works for in raft mode, and near the memory limit. Under uniform overwriting each byte is then

@@ -22,11 +22,11 @@ import type { Cleaner } from './cleaner.js';
 import type { PartialDeletes } from './expirer.js';
 import { headOver } from '../hashes/bucket-records.js';
 import { LastingSegments } from './lasting-segments.js';
-import { locationAt, offsetOf, segmentOf, STANDARD_LAYOUT } from '../layout.js';
-import type { LocationCommands } from '../location-commands.js';
+import { locationAt, offsetOf, segmentOf, STANDARD_LAYOUT } from '../segments/layout.js';
+import type { LocationCommands } from '../segments/location-commands.js';
 import type { MemoryCap } from './memory-cap.js';
-import type { PartitionStore } from '../partition-store.js';
-import type { Placement } from '../placement.js';
+import type { PartitionStore } from '../segments/partition-store.js';
+import type { Placement } from '../segments/placement.js';
 import { Probation } from './probation.js';
 import {
   isNumbered,
@@ -36,11 +36,11 @@ import {
   RECORD_HEAD,
   RECORD_LAZY_FREE,
   RecordView,
-} from '../record.js';
-import type { Segment } from '../segment.js';
-import { isColder } from '../segment-table.js';
+} from '../segments/record.js';
+import type { Segment } from '../segments/segment.js';
+import { isColder } from '../segments/segment-table.js';
 import { TtlVictims } from './ttl-victims.js';
-import type { Values } from '../values.js';
+import type { Values } from '../segments/values.js';
 
 /** Touched records spared in one call before the next one goes all the same: the bound of a pause. */
 const MAX_SPARED_BYTES = 256 * 1024;

@@ -6,13 +6,13 @@
  * stand-in has the soonest expiries of segments whose bytes are elsewhere as well: `wantedElsewhere` says which of them is to be fetched, and
  * until it is here they are left out. A large value of which a part is elsewhere is ended piece by piece.
  */
-import type { LazyFree } from '../hashes/remains.js';
-import { type Location, locationAt, offsetOf, segmentOf } from '../layout.js';
-import type { RemoveReason } from '../location-commands.js';
-import type { PartitionStore } from '../partition-store.js';
-import { RECORD_HASH_HEAD, RECORD_LAZY_FREE, RecordView } from '../record.js';
-import type { Segment } from '../segment.js';
-import type { Values } from '../values.js';
+import type { LazyFree } from '../hashes/lazy-free.js';
+import { type Location, locationAt, offsetOf, segmentOf } from '../segments/layout.js';
+import type { RemoveReason } from '../segments/location-commands.js';
+import type { PartitionStore } from '../segments/partition-store.js';
+import { RECORD_HASH_HEAD, RECORD_LAZY_FREE, RecordView } from '../segments/record.js';
+import type { Segment } from '../segments/segment.js';
+import type { Values } from '../segments/values.js';
 
 const LOOK_COST_BYTES = 16;
 const REMOVE_COST_BYTES = 64;
@@ -199,7 +199,7 @@ export class PartialDeletes {
 
   /** Ends the value whose first record is `view` at `location`, as far as it is here. Returns the bytes that are dead now. */
   end(tag: number, location: Location, view: RecordView, reason: RemoveReason): number {
-    // What is left of a hash is the business of hashes/remains.ts.
+    // What is left of a hash is the business of hashes/lazy-free.ts.
     const endsAtOnce = view.kind === RECORD_HASH_HEAD || this.values.isWhole(view);
     if (endsAtOnce) return this.values.remove(tag, location, view, reason);
     const { serial } = this.store.table.get(segmentOf(location));

@@ -5,8 +5,8 @@
  * In ecc mode other members take a partition with an old segment for a cold one, and call on it first. So there such records are moved to the newest
  * segment after all, in step with what else is evicted: a cache of nothing but collections moves none.
  */
-import type { Segment } from '../segment.js';
-import { isColder, type SegmentTable } from '../segment-table.js';
+import type { Segment } from '../segments/segment.js';
+import { isColder, type SegmentTable } from '../segments/segment-table.js';
 
 /** Bytes that may be moved for each one that is evicted. */
 const MOVED_PER_EVICTED = 2;

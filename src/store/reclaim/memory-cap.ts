@@ -6,8 +6,8 @@
  * A part of the cap is held back: one segment, so that cleaning always has where to move, and a share for dead bytes,
  * without which cleaning would move almost everything to gain almost nothing.
  */
-import type { PartitionStore } from '../partition-store.js';
-import { segmentCharge } from '../segment.js';
+import type { PartitionStore } from '../segments/partition-store.js';
+import { segmentCharge } from '../segments/segment.js';
 
 /** Live records fill at most this share of what segments may take, the two open ones and the one for moves apart. */
 const MAX_LIVE_SHARE = 0.9;

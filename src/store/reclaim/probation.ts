@@ -12,7 +12,7 @@
  * Ranks follow from the logged commands, so all members agree on which partition is coldest. Only the primary counts reads. Raft mode does not
  * use this order, because every replica decides there, and must decide as earlier releases do.
  */
-import type { Segment } from '../segment.js';
+import type { Segment } from '../segments/segment.js';
 
 /** In the long run, at most this many bytes are moved for each byte that is evicted. */
 const MOVED_PER_EVICTED = 3;

@@ -12,7 +12,7 @@ import type { Cleaner } from './cleaner.js';
 import type { Evictor } from './evictor.js';
 import type { Expirer } from './expirer.js';
 import type { MemoryCap } from './memory-cap.js';
-import type { SpaceAllocator } from './making-room.js';
+import type { SpaceAllocator } from './space-allocator.js';
 
 /** Of a segment that is cleaned for the memory alone. */
 const MIN_RELIEF_SHARE = 1 / 32;

@@ -2,12 +2,12 @@
  * Chooses the record that the `ttl` policy evicts. It samples records at a random place of the index and takes the one that expires
  * first, as Redis does. If none of them has a TTL, it searches the segment with the earliest expiry.
  */
-import { avalanche } from '../byte-hash.js';
-import { IndexCursor } from '../hash-index.js';
-import { type Location, locationAt, segmentOf } from '../layout.js';
-import type { PartitionStore } from '../partition-store.js';
-import { RECORD_LAZY_FREE, RecordView } from '../record.js';
-import type { Segment } from '../segment.js';
+import { avalanche } from '../segments/byte-hash.js';
+import { IndexCursor } from '../index/hash-index.js';
+import { type Location, locationAt, segmentOf } from '../segments/layout.js';
+import type { PartitionStore } from '../segments/partition-store.js';
+import { RECORD_LAZY_FREE, RecordView } from '../segments/record.js';
+import type { Segment } from '../segments/segment.js';
 import type { MemoryCap } from './memory-cap.js';
 
 /** The number of records that one eviction samples. Redis takes 5 and a pool of 16. */

@@ -1,12 +1,12 @@
 /**
  * The one table of a node that says who wants to hear of keys: of single ones, as clients that wait for elements do, or of kinds of events
- * whatever the key. Stores look here once for each change, and not at all while it is empty (key-news.ts).
+ * whatever the key. Stores look here once for each change, and not at all while it is empty (key-event-buffer.ts).
  *
  * Nothing of it is replicated. Whoever watches a key does so at the node that leads it, and moves when another one does.
  */
 import { toLatin1 } from '../../base/bytes.js';
 import type { EventClass, KeyEvent } from '../requests.js';
-import { NO_INVALIDATIONS, type Invalidation } from './recalls.js';
+import { NO_INVALIDATIONS, type Invalidation } from './invalidations.js';
 
 export interface KeyWatcher {
   /** How many clients wait there to take something out of the key. */

@@ -1,9 +1,13 @@
 import { beforeEach, expect, test } from 'vitest';
 import { DictionaryMaker, type DictionaryMakerDeps } from '../../../src/actors/compression/dictionary-maker.js';
 import { NULL_LOGGER } from '../../../src/base/log.js';
-import { applyDictionaryCommand, NO_DICTIONARIES, type DictionaryCommand } from '../../../src/cluster/dictionaries.js';
+import {
+  applyDictionaryCommand,
+  NO_DICTIONARIES,
+  type DictionaryCommand,
+} from '../../../src/cluster/dictionaries/dictionaries.js';
 import type { Trial, TrialJob } from '../../../src/compression/dictionary-trial.js';
-import { SegmentStore } from '../../../src/store/segment-store.js';
+import { SegmentStore } from '../../../src/store/segments/segment-store.js';
 import { VirtualScheduler } from '../../support/virtual-scheduler.js';
 import { bytes, smallStore } from '../../store/store-fixture.js';
 

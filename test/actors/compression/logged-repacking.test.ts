@@ -8,10 +8,10 @@ import {
   NO_DICTIONARIES,
   type Dictionaries,
   type DictionaryCommand,
-} from '../../../src/cluster/dictionaries.js';
+} from '../../../src/cluster/dictionaries/dictionaries.js';
 import { ValuePacker } from '../../../src/compression/value-packer.js';
 import { ALWAYS, FOREVER } from '../../../src/store/requests.js';
-import { Repacking } from '../../../src/store/repacking.js';
+import { Repacking } from '../../../src/store/segments/repacking.js';
 import { SegmentKvStore } from '../../../src/store/segment-kv-store.js';
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);

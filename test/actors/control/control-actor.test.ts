@@ -6,7 +6,7 @@ import { DcacheError } from '../../../src/base/errors.js';
 import type { ClusterId, NodeId, RaftId } from '../../../src/base/ids.js';
 import { NULL_LOGGER } from '../../../src/base/log.js';
 import { NEWEST_CLUSTER_VERSION } from '../../../src/cluster/cluster-version.js';
-import { PEER_PROTOCOL, type NodeIdentity } from '../../../src/cluster/speaker.js';
+import { PEER_PROTOCOL, type NodeIdentity } from '../../../src/cluster/membership/node-identity.js';
 import type { PeerMessage } from '../../../src/raft/messages.js';
 import { EMPTY_CONF_STATE, type LogGap } from '../../../src/raft/types.js';
 import { MemoryRaftLog } from '../../raft/memory-raft-log.js';

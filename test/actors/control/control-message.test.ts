@@ -2,7 +2,7 @@ import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { decodeControlMessage, encodeControlMessage } from '../../../src/actors/control/control-message.js';
 import { MalformedBytes } from '../../../src/base/byte-reader.js';
-import { EMPTY_REPORT } from '../../../src/cluster/heartbeat.js';
+import { EMPTY_REPORT } from '../../../src/cluster/leases/heartbeat.js';
 import { life } from '../../cluster/some-maps.js';
 
 const heartbeat = {

@@ -1,11 +1,11 @@
 /** Raft on a log in memory and virtual time, wired to a list of nodes as the control actor does it: one voter, so that it leads. */
-import { MemberTable } from '../../../src/actors/control/member-table.js';
+import { MemberTable } from '../../../src/actors/control/membership/member-table.js';
 import { RaftStateMachine } from '../../../src/actors/raft-state-machine.js';
-import { Membership } from '../../../src/actors/control/membership.js';
+import { Membership } from '../../../src/actors/control/membership/membership.js';
 import { NULL_LOGGER } from '../../../src/base/log.js';
 import { Prng } from '../../../src/base/prng.js';
-import { encodeMemberCommand } from '../../../src/cluster/member-codec.js';
-import type { Member } from '../../../src/cluster/members.js';
+import { encodeMemberCommand } from '../../../src/cluster/membership/member-codec.js';
+import type { Member } from '../../../src/cluster/membership/members.js';
 import type { PeerMessage } from '../../../src/raft/messages.js';
 import type { ReadState, SoftState } from '../../../src/raft/ready.js';
 import { EMPTY_CONF_STATE, type ConfState, type Entry } from '../../../src/raft/types.js';

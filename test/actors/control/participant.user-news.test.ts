@@ -1,6 +1,6 @@
 import { beforeEach, expect, test } from 'vitest';
 import { UserUpdates } from '../../../src/actors/control/participant.js';
-import { NO_USERS, type Users } from '../../../src/cluster/users.js';
+import { NO_USERS, type Users } from '../../../src/cluster/users/users.js';
 import { user } from '../../cluster/some-users.js';
 
 const INCARNATION = 77;

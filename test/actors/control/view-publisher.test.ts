@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import { MemberTable } from '../../../src/actors/control/member-table.js';
+import { MemberTable } from '../../../src/actors/control/membership/member-table.js';
 import { buildView } from '../../../src/actors/control/view-publisher.js';
-import { DEFAULT_ECC_TIMINGS } from '../../../src/cluster/ecc-timings.js';
+import { DEFAULT_ECC_TIMINGS } from '../../../src/cluster/leases/ecc-timings.js';
 import type { ClusterView } from '../../../src/cluster/view.js';
 import { EMPTY_CONF_STATE } from '../../../src/raft/types.js';
 import { founders, speaker } from '../../cluster/some-members.js';

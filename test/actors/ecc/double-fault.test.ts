@@ -4,7 +4,7 @@
  */
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { DcacheError } from '../../../src/base/errors.js';
-import type { ClusterMap } from '../../../src/cluster/cluster-map.js';
+import type { ClusterMap } from '../../../src/cluster/map/cluster-map.js';
 import { ALWAYS, FOREVER, type KvRequest } from '../../../src/store/requests.js';
 import { applyAll, life } from '../../cluster/some-maps.js';
 import { VirtualNodes, type Outcome } from './virtual-nodes.js';

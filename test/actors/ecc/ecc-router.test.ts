@@ -2,13 +2,13 @@
 import { beforeEach, describe, expect, test } from 'vitest';
 import type { PendingRequest } from '../../../src/actors/data/pending-request.js';
 import { EccRouter } from '../../../src/actors/ecc/ecc-router.js';
-import { UnavailableGroups } from '../../../src/actors/ecc/troubles.js';
+import { UnavailableGroups } from '../../../src/actors/ecc/unavailable-groups.js';
 import { DcacheError } from '../../../src/base/errors.js';
 import type { NodeId } from '../../../src/base/ids.js';
-import { EMPTY_MAP, type ClusterMap } from '../../../src/cluster/cluster-map.js';
+import { EMPTY_MAP, type ClusterMap } from '../../../src/cluster/map/cluster-map.js';
 import { partitionOfSlot, slotOf } from '../../../src/cluster/slots.js';
 import type { ClusterView } from '../../../src/cluster/view.js';
-import type { UnavailableGroup } from '../../../src/cluster/heartbeat.js';
+import type { UnavailableGroup } from '../../../src/cluster/leases/heartbeat.js';
 import type { KvReply, KvRequest } from '../../../src/store/requests.js';
 import { ALWAYS, FOREVER } from '../../../src/store/requests.js';
 import { applyAll, life, newMap } from '../../cluster/some-maps.js';

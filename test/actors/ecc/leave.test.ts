@@ -1,6 +1,6 @@
 import { beforeEach, expect, test } from 'vitest';
 import { Leave } from '../../../src/actors/ecc/leave.js';
-import { EMPTY_MAP } from '../../../src/cluster/cluster-map.js';
+import { EMPTY_MAP } from '../../../src/cluster/map/cluster-map.js';
 import { applyAll, life, newMap, withFirstNodeBack } from '../../cluster/some-maps.js';
 import { VirtualScheduler } from '../../support/virtual-scheduler.js';
 

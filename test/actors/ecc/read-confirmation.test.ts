@@ -1,6 +1,6 @@
 import { beforeEach, expect, test } from 'vitest';
 import { ReadConfirmation } from '../../../src/actors/ecc/read-confirmation.js';
-import type { Group } from '../../../src/cluster/cluster-map.js';
+import type { Group } from '../../../src/cluster/map/cluster-map.js';
 import type { ShardReply, ShardRequest } from '../../../src/replication/messages.js';
 import { groupOf, life, newMap } from '../../cluster/some-maps.js';
 import { VirtualScheduler } from '../../support/virtual-scheduler.js';

@@ -1,5 +1,5 @@
 /** Data sides of several nodes on one virtual clock, with links and a control side that the test plays. */
-import type { PublishedGrant } from '../../../src/actors/control/lease-memory.js';
+import type { PublishedGrant } from '../../../src/actors/control/ecc/lease-memory.js';
 import { copyOfBulk } from '../../support/copy-of-bulk.js';
 import { NULL_METRICS } from '../../../src/base/metrics.js';
 import { ShardStore } from '../../../src/actors/shard-store.js';
@@ -9,13 +9,13 @@ import type { ControlEvent } from '../../../src/actors/control/events.js';
 import { DcacheError } from '../../../src/base/errors.js';
 import type { NodeId } from '../../../src/base/ids.js';
 import { NULL_LOGGER } from '../../../src/base/log.js';
-import type { ClusterMap, GroupMember } from '../../../src/cluster/cluster-map.js';
+import type { ClusterMap, GroupMember } from '../../../src/cluster/map/cluster-map.js';
 import { DISK_RULES } from '../../../src/actors/ecc/disk/value-disk.js';
-import { RestoredImages } from '../../../src/actors/ecc/inheritance.js';
-import type { Persist } from '../../../src/cluster/members.js';
-import { STANDARD_LAYOUT } from '../../../src/store/layout.js';
+import { RestoredImages } from '../../../src/actors/ecc/restored-images.js';
+import type { Persist } from '../../../src/cluster/membership/members.js';
+import { STANDARD_LAYOUT } from '../../../src/store/segments/layout.js';
 import { MemoryDisk, ValueFiles } from '../../support/memory-disk.js';
-import type { DataReport, SavedIncarnation } from '../../../src/cluster/heartbeat.js';
+import type { DataReport, SavedIncarnation } from '../../../src/cluster/leases/heartbeat.js';
 import type { ClusterView } from '../../../src/cluster/view.js';
 import { erasureCode } from '../../../src/erasure/erasure-code.js';
 import { ErasureCodec } from '../../../src/erasure/erasure-codec.js';

@@ -1,8 +1,8 @@
 /** Three nodes of RS(2,1) of which n2 goes away: what the tests of its stand-in have in common. */
-import type { ClusterMap } from '../../../src/cluster/cluster-map.js';
+import type { ClusterMap } from '../../../src/cluster/map/cluster-map.js';
 import { partitionOfSlot, slotOf } from '../../../src/cluster/slots.js';
 import type { Replica } from '../../../src/actors/ecc/replica.js';
-import type { SegmentTable } from '../../../src/store/segment-table.js';
+import type { SegmentTable } from '../../../src/store/segments/segment-table.js';
 import { applyAll, life, newMap } from '../../cluster/some-maps.js';
 import type { VirtualNodes } from './virtual-nodes.js';
 

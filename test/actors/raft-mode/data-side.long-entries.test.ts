@@ -14,7 +14,7 @@ import { NO_CAP } from '../../../src/store/reclaim/memory-cap.js';
 import { ALWAYS, FOREVER, type KvReply, type KvRequest } from '../../../src/store/requests.js';
 import { asLongProgram } from '../../../src/store/scripts.js';
 import { SegmentKvStore } from '../../../src/store/segment-kv-store.js';
-import { KeyEventBuffer } from '../../../src/store/watch/key-news.js';
+import { KeyEventBuffer } from '../../../src/store/watch/key-event-buffer.js';
 import { KeyWatch } from '../../../src/store/watch/key-watch.js';
 import { scripted, toldBy } from '../../redis/scripts/empty-cache.js';
 import { CLUSTER, member } from '../../cluster/some-members.js';

@@ -1,6 +1,6 @@
 import { beforeEach, expect, test } from 'vitest';
 import type { ControlEvent } from '../../../src/actors/control/events.js';
-import type { WrittenSnapshot } from '../../../src/actors/control/snapshot-keeper.js';
+import type { WrittenSnapshot } from '../../../src/actors/control/snapshots/snapshot-keeper.js';
 import { DataSide } from '../../../src/actors/raft-mode/data-side.js';
 import { Router } from '../../../src/actors/raft-mode/raft-router.js';
 import { StateMachine } from '../../../src/actors/raft-mode/state-machine.js';
@@ -8,7 +8,7 @@ import type { SnapshotFile } from '../../../src/actors/data/snapshot-files.js';
 import { DcacheError } from '../../../src/base/errors.js';
 import { NULL_LOGGER } from '../../../src/base/log.js';
 import type { Entry } from '../../../src/raft/types.js';
-import { encodeWriteBatch } from '../../../src/store/write-batch.js';
+import { encodeWriteBatch } from '../../../src/store/log/write-batch.js';
 import { MapStore } from '../../oracle/map-store.js';
 import { NO_CAP } from '../../../src/store/reclaim/memory-cap.js';
 import { ALWAYS, FOREVER } from '../../../src/store/requests.js';

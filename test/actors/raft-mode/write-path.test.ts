@@ -2,7 +2,7 @@ import { beforeEach, describe, expect, test } from 'vitest';
 import { WritePath, type PendingWrite } from '../../../src/actors/raft-mode/write-path.js';
 import { DcacheError } from '../../../src/base/errors.js';
 import { LIMITS } from '../../../src/base/limits.js';
-import { decodeWriteBatch } from '../../../src/store/write-batch.js';
+import { decodeWriteBatch } from '../../../src/store/log/write-batch.js';
 import type { KvReply, WriteReply, WriteRequest } from '../../../src/store/requests.js';
 import { headerAt } from '../../support/batch-header.js';
 import { pendingRequest } from '../../support/callers.js';

@@ -1,7 +1,7 @@
 /** Bits flip in sealed segments of a node, and nobody is answered from them: five nodes, RS(3,2), on virtual time. */
 import { beforeEach, describe, expect, test } from 'vitest';
 import { ALWAYS, FOREVER, type KvRequest } from '../../../src/store/requests.js';
-import { RecordView } from '../../../src/store/record.js';
+import { RecordView } from '../../../src/store/segments/record.js';
 import { applyAll, life, newMap } from '../../cluster/some-maps.js';
 import { VirtualNodes, type Outcome } from '../ecc/virtual-nodes.js';
 

@@ -16,10 +16,10 @@ import type { DataMessage, ShardReply, ShardRequest } from '../../../src/replica
 import { ParityShards } from '../../../src/replication/parity-shards.js';
 import { EMPTY_HEADER } from '../../../src/replication/entry-codec.js';
 import { PartitionLog } from '../../../src/replication/partition-log.js';
-import { seedOfCluster, SipKeyHash } from '../../../src/store/key-hash.js';
-import { STANDARD_LAYOUT } from '../../../src/store/layout.js';
-import { SegmentStore } from '../../../src/store/segment-store.js';
-import { SlabPool } from '../../../src/store/slab-pool.js';
+import { seedOfCluster, SipKeyHash } from '../../../src/store/index/key-hash.js';
+import { STANDARD_LAYOUT } from '../../../src/store/segments/layout.js';
+import { SegmentStore } from '../../../src/store/segments/segment-store.js';
+import { SlabPool } from '../../../src/store/segments/slab-pool.js';
 import { life } from '../../cluster/some-maps.js';
 import { CLUSTER } from '../../cluster/some-members.js';
 import { VirtualScheduler } from '../../support/virtual-scheduler.js';

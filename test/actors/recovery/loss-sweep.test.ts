@@ -1,6 +1,6 @@
 /** What is left of a group after a declared loss: data sides of five nodes, RS(3,2), with real cores and stores, on virtual time. */
 import { expect, test } from 'vitest';
-import type { ClusterMap } from '../../../src/cluster/cluster-map.js';
+import type { ClusterMap } from '../../../src/cluster/map/cluster-map.js';
 import { partitionOfSlot, slotOf } from '../../../src/cluster/slots.js';
 import { ALWAYS, FOREVER, type KvRequest } from '../../../src/store/requests.js';
 import { applyAll, life, newMap } from '../../cluster/some-maps.js';

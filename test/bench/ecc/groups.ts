@@ -7,7 +7,7 @@ export interface GroupsPlan {
   readonly code: Code;
   readonly size: EntrySize;
   readonly entries: number;
-  /** A new cluster has as many groups as suit its caps (cluster/map-planner.ts); the first is what the others are compared with. */
+  /** A new cluster has as many groups as suit its caps (cluster/map/map-planner.ts); the first is what the others are compared with. */
   readonly capsMib: readonly number[];
 }
 

@@ -1,5 +1,5 @@
 /** The results for people, with the targets of the design beside them. */
-import { plainTable } from '../../../src/cli/tables.js';
+import { plainTable } from '../../../src/cli/tables/tables.js';
 import { presentBytes } from '../../../src/base/amounts.js';
 import type { ScenarioResult } from '../../../src/bench/measure/rounds.js';
 import type { LoopDelayRow } from './event-loop.js';

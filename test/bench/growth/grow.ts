@@ -1,7 +1,7 @@
 /** Adds nodes to a running cluster, as `dcache cluster add` does, and watches places move until they rest. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { addNode, fetchMap } from '../../../src/grpc/cluster-client.js';
-import type { MapReport } from '../../../src/cluster/map-report.js';
+import type { MapReport } from '../../../src/cluster/map/map-report.js';
 import { isFullyRedundant } from '../../../src/cluster/redundancy.js';
 import type { ClusterReport } from '../../../src/reports/cluster-report.js';
 import type { ProcessCluster } from '../../support/process-cluster.js';

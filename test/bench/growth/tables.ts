@@ -1,5 +1,5 @@
 /** What a cluster that grows is like, for people. */
-import { plainTable } from '../../../src/cli/tables.js';
+import { plainTable } from '../../../src/cli/tables/tables.js';
 import { presentBytes } from '../../../src/base/amounts.js';
 import type { ClusterReport } from '../../../src/reports/cluster-report.js';
 import type { Taken } from './capacity.js';

@@ -3,20 +3,20 @@
  * learners complete after a while, and let go when asked. Processor time of the leader's work is measured.
  */
 import type { Incarnation, NodeId } from '../../../src/base/ids.js';
-import { applyMapCommand, positionsToDeclare } from '../../../src/cluster/apply-map-command.js';
+import { applyMapCommand, positionsToDeclare } from '../../../src/cluster/map/apply-map-command.js';
 import {
   EMPTY_MAP,
   primaryOf,
   type ClusterMap,
   type Group,
   type GroupMember,
-} from '../../../src/cluster/cluster-map.js';
+} from '../../../src/cluster/map/cluster-map.js';
 import type { Code } from '../../../src/cluster/code-layout.js';
-import { DEFAULT_ECC_TIMINGS as TIMINGS } from '../../../src/cluster/ecc-timings.js';
-import { EMPTY_REPORT, type GroupEpoch, type Heartbeat } from '../../../src/cluster/heartbeat.js';
-import type { Declaration, MapCommand } from '../../../src/cluster/map-commands.js';
-import { encodeMap } from '../../../src/cluster/map-codec.js';
-import { NodeObserver } from '../../../src/cluster/node-observer.js';
+import { DEFAULT_ECC_TIMINGS as TIMINGS } from '../../../src/cluster/leases/ecc-timings.js';
+import { EMPTY_REPORT, type GroupEpoch, type Heartbeat } from '../../../src/cluster/leases/heartbeat.js';
+import type { Declaration, MapCommand } from '../../../src/cluster/map/map-commands.js';
+import { encodeMap } from '../../../src/cluster/map/map-codec.js';
+import { NodeObserver } from '../../../src/cluster/map/node-observer.js';
 
 const STEP_MS = 10;
 /** From a proposal to the map that has it. */

@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { setPersist } from '../../../src/grpc/cluster-client.js';
 import { inBatches } from '../../../src/bench/run/requests.js';
-import { plainTable } from '../../../src/cli/tables.js';
+import { plainTable } from '../../../src/cli/tables/tables.js';
 import { isFullyRedundant } from '../../../src/cluster/redundancy.js';
 import { bufferCodec, DcacheClient, DcacheError } from '../../../src/index.js';
 import { ProcessCluster } from '../../support/process-cluster.js';

@@ -1,5 +1,5 @@
 /** The output of the resident memory benchmark. All sizes are in MiB. */
-import { plainTable } from '../../../src/cli/tables.js';
+import { plainTable } from '../../../src/cli/tables/tables.js';
 import type { NodeMemory } from './measured-cluster.js';
 import type { Measurement } from './scenarios.js';
 

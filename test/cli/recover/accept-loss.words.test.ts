@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { describeLoss, whatElse, whoIsNeeded } from '../../../src/cli/recover/accept-loss.js';
-import { reportMap } from '../../../src/cluster/map-report.js';
+import { reportMap } from '../../../src/cluster/map/map-report.js';
 import { newMap } from '../../cluster/some-maps.js';
 import { clusterOf, DOWN } from '../some-reports.js';
 

@@ -9,7 +9,7 @@ import { Copies } from '../../../src/client/near/copies.js';
 import { Holding } from '../../../src/client/near/holding.js';
 import type { ToHolder, ToNode } from '../../../src/service/near/messages.js';
 import { NearSession } from '../../../src/service/near/near-session.js';
-import { areOver } from '../../../src/store/watch/recalls.js';
+import { areOver } from '../../../src/store/watch/invalidations.js';
 import { VirtualScheduler } from '../../support/virtual-scheduler.js';
 
 const TWO_COPIES_BYTES = 500;

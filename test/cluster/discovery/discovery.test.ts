@@ -4,7 +4,7 @@ import type { NodeId, RaftId } from '../../../src/base/ids.js';
 import type { DiscoveryMessage, NodeReport } from '../../../src/cluster/discovery/directory.js';
 import { type DiscoveryView, resolveMasters } from '../../../src/cluster/discovery/discovery-view.js';
 import { Discovery, type DiscoveryContext } from '../../../src/cluster/discovery/discovery.js';
-import type { Member } from '../../../src/cluster/members.js';
+import type { Member } from '../../../src/cluster/membership/members.js';
 import type { PeerMessage } from '../../../src/raft/messages.js';
 import { reportOf } from '../../support/directories.js';
 

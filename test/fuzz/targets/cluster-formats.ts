@@ -1,11 +1,14 @@
 /** What control threads tell each other and what the Raft log and snapshots carry of the cluster. */
 import fc from 'fast-check';
 import { decodeControlMessage, encodeControlMessage } from '../../../src/actors/control/control-message.js';
-import { decodeDescription, encodeDescription } from '../../../src/actors/control/snapshot-description.js';
+import { decodeDescription, encodeDescription } from '../../../src/actors/control/snapshots/snapshot-description.js';
 import { snapshotName } from '../../../src/actors/data/snapshot-files.js';
-import type { DictionaryCommand } from '../../../src/cluster/dictionaries.js';
-import { decodeDictionaryCommand, encodeDictionaryCommand } from '../../../src/cluster/dictionary-codec.js';
-import { decodeMap, decodeMapCommand, encodeMap, encodeMapCommand } from '../../../src/cluster/map-codec.js';
+import type { DictionaryCommand } from '../../../src/cluster/dictionaries/dictionaries.js';
+import {
+  decodeDictionaryCommand,
+  encodeDictionaryCommand,
+} from '../../../src/cluster/dictionaries/dictionary-codec.js';
+import { decodeMap, decodeMapCommand, encodeMap, encodeMapCommand } from '../../../src/cluster/map/map-codec.js';
 import {
   decodeAddedMembers,
   decodeMemberCommand,
@@ -13,8 +16,13 @@ import {
   encodeAddedMembers,
   encodeMemberCommand,
   encodeMembers,
-} from '../../../src/cluster/member-codec.js';
-import { decodeUserCommand, decodeUsers, encodeUserCommand, encodeUsers } from '../../../src/cluster/user-codec.js';
+} from '../../../src/cluster/membership/member-codec.js';
+import {
+  decodeUserCommand,
+  decodeUsers,
+  encodeUserCommand,
+  encodeUsers,
+} from '../../../src/cluster/users/user-codec.js';
 import { decodeConfChange, encodeConfChange } from '../../../src/raft/conf-change.js';
 import { decodePeerMessage, encodePeerMessage } from '../../../src/raft/message-codec.js';
 import type { PeerMessage } from '../../../src/raft/messages.js';

@@ -11,7 +11,7 @@ import {
   readClientHandshake,
   readRefusal,
   refusalFrame,
-} from '../../../src/links/data/greeting.js';
+} from '../../../src/links/data/handshake.js';
 import {
   messagesIn as nearMessagesIn,
   type NearCodec,
@@ -41,7 +41,7 @@ import { concatBytes } from '../../../src/base/bytes.js';
 import { crc32c } from '../../../src/base/crc32c.js';
 import { life, node, someHeartbeat } from '../../cluster/some-maps.js';
 import { directoryOf, reportOf } from '../../support/directories.js';
-import { controlFrameIn, ControlFrames } from '../../../src/grpc/control-link.js';
+import { controlFrameIn, ControlFrames } from '../../../src/grpc/peer/control-link.js';
 import { MalformedBytes } from '../../../src/base/byte-reader.js';
 import type { PeerMessage } from '../../../src/raft/messages.js';
 import { someAnswer, someAskedRequest } from '../../links/forwarding/some-answers.js';

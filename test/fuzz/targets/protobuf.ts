@@ -4,9 +4,9 @@ import fc from 'fast-check';
 import { ClusterDefinition } from '../../../src/grpc/generated/dcache/v1/cluster.js';
 import { KvDefinition, KvReply, KvRequest, SessionRequest, SessionResponse } from '../../../src/grpc/generated/dcache/v1/kv.js'; // prettier-ignore
 import { JoinResponse, RaftDefinition, Speaker } from '../../../src/grpc/generated/dcache/v1/raft.js';
-import { readReply, writeReply } from '../../../src/grpc/kv-replies.js';
-import { readRequest, writeRequest } from '../../../src/grpc/kv-requests.js';
-import { readJoinAnswer, readNodeIdentity, senderOf } from '../../../src/grpc/peer-messages.js';
+import { readReply, writeReply } from '../../../src/grpc/session/kv-replies.js';
+import { readRequest, writeRequest } from '../../../src/grpc/session/kv-requests.js';
+import { readJoinAnswer, readNodeIdentity, senderOf } from '../../../src/grpc/peer/peer-messages.js';
 import { decodeRequest } from '../../../src/grpc/service-definition.js';
 import { ByteWriter } from '../../../src/base/byte-writer.js';
 import { DcacheError } from '../../../src/base/errors.js';

@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import fc from 'fast-check';
 import { formatDecimal, parseDecimal } from '../../../src/store/number-values.js';
-import { literalPrefix, matchesGlob } from '../../../src/redis/glob.js';
-import { ProtocolError, RequestParser, splitWords } from '../../../src/redis/request-parser.js';
+import { literalPrefix, matchesGlob } from '../../../src/base/glob.js';
+import { ProtocolError, RequestParser, splitWords } from '../../../src/redis/resp/request-parser.js';
 import {
   type CommandList,
   decodeProgram,
@@ -11,7 +11,7 @@ import {
   encodeProgram,
   type Program,
 } from '../../../src/redis/scripts/program.js';
-import type { Protocol } from '../../../src/redis/replies.js';
+import type { Protocol } from '../../../src/redis/resp/replies.js';
 import { concatBytes } from '../../../src/base/bytes.js';
 import { EmptyCache } from '../../redis/scripts/empty-cache.js';
 import { SOME_SCRIPTS } from '../../redis/scripts/some-scripts.js';

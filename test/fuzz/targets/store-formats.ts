@@ -7,20 +7,25 @@ import { concatBytes } from '../../../src/base/bytes.js';
 import { crc32c } from '../../../src/base/crc32c.js';
 import { openCursor, sealCursor } from '../../../src/service/sealed-cursor.js';
 import { EntryWriter, visitEntry, type EntryVisitor } from '../../../src/replication/entry-codec.js';
-import { hashBytes } from '../../../src/store/byte-hash.js';
+import { hashBytes } from '../../../src/store/segments/byte-hash.js';
 import { NONE_MARKED } from '../../../src/store/databases.js';
-import { decodeWriteBatch, encodeWriteBatch } from '../../../src/store/write-batch.js';
+import { decodeWriteBatch, encodeWriteBatch } from '../../../src/store/log/write-batch.js';
 import { decodeInteger, encodeInteger } from '../../../src/store/number-values.js';
-import { SipKeyHash } from '../../../src/store/key-hash.js';
-import { SPAN_BYTES } from '../../../src/store/layout.js';
-import type { LoggedWrite } from '../../../src/store/logged-writes.js';
-import { RecordRefs } from '../../../src/store/record.js';
-import { decodePosition, encodePosition } from '../../../src/store/scan-cursor.js';
-import { copyOfSegment } from '../../../src/store/segment-table.js';
-import type { SegmentStore } from '../../../src/store/segment-store.js';
-import { SlabPool } from '../../../src/store/slab-pool.js';
-import { cutSnapshot, SnapshotLoader } from '../../../src/store/snapshot.js';
-import { decodeFrame, encodeHeader, encodeSegment, type StoreFrame } from '../../../src/store/snapshot-frames.js';
+import { SipKeyHash } from '../../../src/store/index/key-hash.js';
+import { SPAN_BYTES } from '../../../src/store/segments/layout.js';
+import type { LoggedWrite } from '../../../src/store/log/logged-writes.js';
+import { RecordRefs } from '../../../src/store/segments/record.js';
+import { decodePosition, encodePosition } from '../../../src/store/scan/scan-cursor.js';
+import { copyOfSegment } from '../../../src/store/segments/segment-table.js';
+import type { SegmentStore } from '../../../src/store/segments/segment-store.js';
+import { SlabPool } from '../../../src/store/segments/slab-pool.js';
+import { cutSnapshot, SnapshotLoader } from '../../../src/store/snapshot/snapshot.js';
+import {
+  decodeFrame,
+  encodeHeader,
+  encodeSegment,
+  type StoreFrame,
+} from '../../../src/store/snapshot/snapshot-frames.js';
 import { CLUSTER } from '../../cluster/some-members.js';
 import { entry, snapshotAt } from '../../raft/raft-log-contract.js';
 import { ByteWriter } from '../../../src/base/byte-writer.js';

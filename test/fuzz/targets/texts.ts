@@ -9,7 +9,7 @@ import { readReport } from '../../../src/bench/report/read-report.js';
 import { planFaults, type FaultStep } from '../../../src/bench/workload/fault-schedule.js';
 import { workloadNamed, WORKLOADS } from '../../../src/bench/workload/workloads.js';
 import { parseDuration, splitEndpoints } from '../../../src/cli/base-command.js';
-import { parseEntry, parseInteger } from '../../../src/cli/kv-flags.js';
+import { parseEntry, parseInteger } from '../../../src/cli/flags/kv-flags.js';
 import type { RecordFormat } from '../../../src/cli/records/fields.js';
 import { readRecords } from '../../../src/cli/records/read-records.js';
 import type { KvRecord } from '../../../src/cli/records/record.js';

@@ -4,12 +4,12 @@ import type { DataLinkHandler, DataPeer } from '../../../src/actors/ecc/ports.js
 import { openDataLinks, type SocketDataLinks } from '../../../src/links/data/data-links.js';
 import type { Frame } from '../../../src/links/data/frame.js';
 import { FrameReader } from '../../../src/links/data/connection.js';
-import type { LinkSelf } from '../../../src/links/data/greeting.js';
+import type { LinkSelf } from '../../../src/links/data/handshake.js';
 import { MAX_PAYLOAD_BYTES } from '../../../src/links/data/message-frames.js';
 import type { LinkTimings } from '../../../src/links/data/inbound-link.js';
 import { MetricsRecorder } from '../../../src/metrics/recorder.js';
 import { isIncarnation, isNodeId, type Incarnation, type NodeId } from '../../../src/base/ids.js';
-import type { GroupMember } from '../../../src/cluster/cluster-map.js';
+import type { GroupMember } from '../../../src/cluster/map/cluster-map.js';
 import type { Append, DataMessage } from '../../../src/replication/messages.js';
 import { withOwnEntries } from '../../support/own-entries.js';
 import { PoisoningBufferPool } from '../../support/poisoning-buffer-pool.js';

@@ -1,7 +1,7 @@
 /** Who is not linked with whom, and what either end is told of it. */
 import { afterEach, expect, test } from 'vitest';
 import { sealFrame } from '../../../src/links/data/frame.js';
-import { handshakeFrame, type LinkSelf, refusalFrame, readRefusal } from '../../../src/links/data/greeting.js';
+import { handshakeFrame, type LinkSelf, refusalFrame, readRefusal } from '../../../src/links/data/handshake.js';
 import { crc32 } from 'node:zlib';
 import { waitFor } from '../../support/wait-for.js';
 import { CLUSTER, closeAll, HandEnd, HandServer, LinkPeer, linkSelf, nodeId } from './link-peer.js';

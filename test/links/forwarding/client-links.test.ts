@@ -1,14 +1,14 @@
 /** Who may ask on a link to the client port, and what. */
 import { connect } from 'node:net';
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
-import type { RpcClient, LinkEnd } from '../../../src/links/forwarding/asking-link.js';
+import type { RpcClient, LinkEnd } from '../../../src/links/forwarding/rpc-client.js';
 import { dialClientLink } from '../../../src/links/forwarding/client-link.js';
 import { ClientServer } from '../../../src/grpc/client-server.js';
-import { LargeValueBudgets } from '../../../src/grpc/session-uploads.js';
+import { LargeValueBudgets } from '../../../src/grpc/session/session-uploads.js';
 import { emptyFrame, MARK } from '../../../src/links/data/frame.js';
 import { clientDialer, type ClientCredentials } from '../../../src/security/client-dialer.js';
 import { NULL_LOGGER } from '../../../src/base/log.js';
-import type { Role, User } from '../../../src/cluster/users.js';
+import type { Role, User } from '../../../src/cluster/users/users.js';
 import { Access } from '../../../src/service/access.js';
 import type { KvReply, KvRequest } from '../../../src/store/requests.js';
 import { FakeCache, NO_ADMIN } from '../../support/fake-cache.js';

@@ -1,7 +1,7 @@
 /** Nodes that tell one another what is published, over their real client ports. */
 import { afterEach, expect, test } from 'vitest';
 import { ClientServer } from '../../../src/grpc/client-server.js';
-import { LargeValueBudgets } from '../../../src/grpc/session-uploads.js';
+import { LargeValueBudgets } from '../../../src/grpc/session/session-uploads.js';
 import type { Message, Subject, Subscriber } from '../../../src/links/pubsub/channels.js';
 import type { PubSub } from '../../../src/links/pubsub/pubsub.js';
 import { NULL_LOGGER } from '../../../src/base/log.js';

@@ -1,7 +1,7 @@
 /** Commands carried out where their keys are, on a store that a test holds. */
-import { COMMANDS } from '../../../src/redis/command-table.js';
-import { keysAmong } from '../../../src/redis/keys-among.js';
-import type { Protocol } from '../../../src/redis/replies.js';
+import { COMMANDS } from '../../../src/redis/commands/command-table.js';
+import { keysAmong } from '../../../src/redis/exec/key-arguments.js';
+import type { Protocol } from '../../../src/redis/resp/replies.js';
 import { decodeReplies, encodeCommands } from '../../../src/redis/scripts/program.js';
 import { EmptyCache } from '../scripts/empty-cache.js';
 

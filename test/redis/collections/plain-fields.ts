@@ -1,7 +1,7 @@
 /** Carries out what a course asks of one collection, on a Map. */
 import { toLatin1 } from '../../../src/base/bytes.js';
 import { CollectionDraft, type Steps } from '../../../src/redis/collections/collection-draft.js';
-import { type KeyAnswer, NOTHING } from '../../../src/redis/plan.js';
+import { type KeyAnswer, NOTHING } from '../../../src/redis/exec/plan.js';
 import { encodeValues } from '../../../src/store/hashes/hash-answers.js';
 import type { KeyRequest } from '../../../src/store/requests.js';
 

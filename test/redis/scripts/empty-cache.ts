@@ -2,8 +2,8 @@
 import { NodeScripts } from '../../../src/redis/scripts/node-scripts.js';
 import { encodeProgram, type ScriptScope } from '../../../src/redis/scripts/program.js';
 import { ScriptRunner } from '../../../src/redis/scripts/script-runner.js';
-import { COMMANDS } from '../../../src/redis/command-table.js';
-import type { Protocol } from '../../../src/redis/replies.js';
+import { COMMANDS } from '../../../src/redis/commands/command-table.js';
+import type { Protocol } from '../../../src/redis/resp/replies.js';
 import { DcacheError } from '../../../src/base/errors.js';
 import { NULL_LOGGER } from '../../../src/base/log.js';
 import { NEWEST_CLUSTER_VERSION } from '../../../src/cluster/cluster-version.js';
@@ -17,10 +17,10 @@ import {
   type ScriptAnswer,
   type ScriptedTransaction,
 } from '../../../src/store/scripts.js';
-import type { ReadKey } from '../../../src/store/draft-store.js';
+import type { ReadKey } from '../../../src/store/overlay/transaction-overlay.js';
 import { SegmentKvStore } from '../../../src/store/segment-kv-store.js';
 import { NO_CAP } from '../../../src/store/reclaim/memory-cap.js';
-import { KeyEventBuffer } from '../../../src/store/watch/key-news.js';
+import { KeyEventBuffer } from '../../../src/store/watch/key-event-buffer.js';
 import { KeyWatch } from '../../../src/store/watch/key-watch.js';
 
 export interface Call {

@@ -1,6 +1,6 @@
 /** Which scripts let what concerns other keys go by: only those that surely use no others. */
 import { expect, test } from 'vitest';
-import { COMMANDS } from '../../../src/redis/command-table.js';
+import { COMMANDS } from '../../../src/redis/commands/command-table.js';
 import { PlainScripts } from '../../../src/redis/scripts/plain-scripts.js';
 
 const isPlain = (text: string): boolean => new PlainScripts(COMMANDS).has(Buffer.from(text));

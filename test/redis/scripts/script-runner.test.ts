@@ -2,7 +2,7 @@
 import { describe, expect, test } from 'vitest';
 import type { SeenKey } from '../../../src/store/requests.js';
 import { ALWAYS, FOREVER } from '../../../src/store/requests.js';
-import { COMMANDS } from '../../../src/redis/command-table.js';
+import { COMMANDS } from '../../../src/redis/commands/command-table.js';
 import { ScriptRunner } from '../../../src/redis/scripts/script-runner.js';
 import { recordingLogger } from '../../support/recording-logger.js';
 import { type CommandReplies, decodeReplies, encodeCommands } from '../../../src/redis/scripts/program.js';

@@ -4,8 +4,8 @@
  */
 import { assert } from '../../../src/base/assert.js';
 import type { ErasureCodec } from '../../../src/erasure/erasure-codec.js';
-import type { Group } from '../../../src/cluster/cluster-map.js';
-import { hashOfPartition } from '../../../src/store/state-hash.js';
+import type { Group } from '../../../src/cluster/map/cluster-map.js';
+import { hashOfPartition } from '../../../src/store/snapshot/state-hash.js';
 import type { GroupLinks } from './group-links.js';
 import { LAYOUT, type GroupNode, type GroupNodes } from './group-nodes.js';
 import type { PromisedValues } from './promised-values.js';

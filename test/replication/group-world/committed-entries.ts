@@ -3,7 +3,7 @@
  * it was committed has it (I6).
  */
 import { assert } from '../../../src/base/assert.js';
-import { membersOf, type Group } from '../../../src/cluster/cluster-map.js';
+import { membersOf, type Group } from '../../../src/cluster/map/cluster-map.js';
 import type { GroupNode, GroupNodes } from './group-nodes.js';
 
 export class CommittedEntries {

@@ -5,7 +5,7 @@
 import { copyOfBulk } from '../../support/copy-of-bulk.js';
 import { assert } from '../../../src/base/assert.js';
 import type { Prng } from '../../../src/base/prng.js';
-import type { GroupMember } from '../../../src/cluster/cluster-map.js';
+import type { GroupMember } from '../../../src/cluster/map/cluster-map.js';
 import type { DataMessage } from '../../../src/replication/messages.js';
 import type { GroupNode } from './group-nodes.js';
 

@@ -5,12 +5,12 @@
 import { assert } from '../../../src/base/assert.js';
 import type { Incarnation, NodeId } from '../../../src/base/ids.js';
 import { Prng } from '../../../src/base/prng.js';
-import { sameMember, type Group, type GroupMember } from '../../../src/cluster/cluster-map.js';
+import { sameMember, type Group, type GroupMember } from '../../../src/cluster/map/cluster-map.js';
 import type { ErasureCodec } from '../../../src/erasure/erasure-codec.js';
 import { GroupReplica } from '../../../src/replication/group-replica.js';
 import type { NodeMemory } from '../../../src/replication/node-memory.js';
-import { SipKeyHash } from '../../../src/store/key-hash.js';
-import { SegmentLayout } from '../../../src/store/layout.js';
+import { SipKeyHash } from '../../../src/store/index/key-hash.js';
+import { SegmentLayout } from '../../../src/store/segments/layout.js';
 import { unlimitedMemory } from '../../support/unlimited-memory.js';
 import { type Effect, recordingPort } from '../recording-port.js';
 

@@ -3,15 +3,15 @@
  * what the nodes report, as the planner of a cluster does. There is no lease here: a member that is gone is taken out at once.
  */
 import { assert } from '../../../src/base/assert.js';
-import { applyMapCommand } from '../../../src/cluster/apply-map-command.js';
+import { applyMapCommand } from '../../../src/cluster/map/apply-map-command.js';
 import {
   EMPTY_MAP,
   sameMember,
   type ClusterMap,
   type Group,
   type GroupMember,
-} from '../../../src/cluster/cluster-map.js';
-import type { AttributedDeclaration, MapCommand } from '../../../src/cluster/map-commands.js';
+} from '../../../src/cluster/map/cluster-map.js';
+import type { AttributedDeclaration, MapCommand } from '../../../src/cluster/map/map-commands.js';
 import type { GroupNodes } from './group-nodes.js';
 
 export class MapLeader {

@@ -3,8 +3,8 @@
  * held up, messages come again. Never so much at once that values would be lost that the code promises to keep.
  */
 import type { Prng } from '../../../src/base/prng.js';
-import { primaryOf } from '../../../src/cluster/cluster-map.js';
-import type { Segment } from '../../../src/store/segment.js';
+import { primaryOf } from '../../../src/cluster/map/cluster-map.js';
+import type { Segment } from '../../../src/store/segments/segment.js';
 import type { GroupLinks } from './group-links.js';
 import type { GroupNode, GroupNodes } from './group-nodes.js';
 import type { MapLeader } from './map-leader.js';

@@ -3,7 +3,7 @@
  * delivered is kept, and what would do harm if it were taken again is preferred.
  */
 import type { Prng } from '../../../src/base/prng.js';
-import type { GroupMember } from '../../../src/cluster/cluster-map.js';
+import type { GroupMember } from '../../../src/cluster/map/cluster-map.js';
 import type { Append, AppendReply, DataMessage } from '../../../src/replication/messages.js';
 import type { GroupNode, GroupNodes } from './group-nodes.js';
 

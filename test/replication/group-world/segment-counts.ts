@@ -1,5 +1,5 @@
 /** Counts the segments that learners are sent, and those that they need not be sent since they have them. */
-import type { GroupMember } from '../../../src/cluster/cluster-map.js';
+import type { GroupMember } from '../../../src/cluster/map/cluster-map.js';
 import type { DataMessage } from '../../../src/replication/messages.js';
 
 export class SegmentCounts {

@@ -5,7 +5,7 @@ import { TopologyUpdates } from '../../../src/service/topology.js';
 import { Interest } from '../../../src/service/tracking/interest.js';
 import { TrackedKeys, type Tracker } from '../../../src/service/tracking/tracked-keys.js';
 import { KeyWatch } from '../../../src/store/watch/key-watch.js';
-import { areOver } from '../../../src/store/watch/recalls.js';
+import { areOver } from '../../../src/store/watch/invalidations.js';
 import { eccTopology } from '../../support/topology.js';
 import { VirtualScheduler } from '../../support/virtual-scheduler.js';
 

@@ -1,7 +1,7 @@
 /** Clients of several nodes in the lines of whichever leads their key, on virtual time. */
 import { beforeEach, expect, test } from 'vitest';
 import { TopologyUpdates } from '../../../src/service/topology.js';
-import { WaitQueues } from '../../../src/service/waiting/lines.js';
+import { WaitQueues } from '../../../src/service/waiting/wait-queues.js';
 import { type Finding, type Wait, Waits } from '../../../src/service/waiting/waits.js';
 import { KeyWatch } from '../../../src/store/watch/key-watch.js';
 import { raftTopology } from '../../support/topology.js';

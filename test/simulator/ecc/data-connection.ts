@@ -3,8 +3,8 @@
  * goes the answer to the greeting. While the network lets nothing through they wait, as retransmission has it, until the
  * connection is given up.
  */
-import { refuseHandshake, type Handshake } from '../../../src/links/data/greeting.js';
-import type { GroupMember } from '../../../src/cluster/cluster-map.js';
+import { refuseHandshake, type Handshake } from '../../../src/links/data/handshake.js';
+import type { GroupMember } from '../../../src/cluster/map/cluster-map.js';
 import type { DataMessage } from '../../../src/replication/messages.js';
 import type { DataNet } from './data-net.js';
 import type { SimDataLinks } from './data-links.js';

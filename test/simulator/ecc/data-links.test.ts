@@ -3,7 +3,7 @@ import type { Incarnation, NodeId } from '../../../src/base/ids.js';
 import { NEWEST_CLUSTER_VERSION } from '../../../src/cluster/cluster-version.js';
 import { BufferPool } from '../../../src/base/buffer-pool.js';
 import { Prng } from '../../../src/base/prng.js';
-import type { GroupMember } from '../../../src/cluster/cluster-map.js';
+import type { GroupMember } from '../../../src/cluster/map/cluster-map.js';
 import type { DataMessage } from '../../../src/replication/messages.js';
 import { FaultCounts } from '../fault-counts.js';
 import { Network } from '../network.js';

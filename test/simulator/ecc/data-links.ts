@@ -4,7 +4,7 @@
  * on it arrives in order and once; when it breaks, what was under way is lost, and the two ends notice at different times. A
  * process that is paused leaves what has arrived in its sockets and takes it when it runs again.
  *
- * Messages travel as the bytes of turn-codec.ts, written when they are sent. Some are written once more when they arrive,
+ * Messages travel as the bytes of batch-codec.ts, written when they are sent. Some are written once more when they arrive,
  * and must give the same bytes. As on a real link, the bytes of a frame are overwritten once its messages have been handled.
  */
 import { copyOfBulk } from '../../support/copy-of-bulk.js';
@@ -12,14 +12,14 @@ import { withOwnEntries } from '../../support/own-entries.js';
 import { POISON } from '../../support/poisoning-buffer-pool.js';
 import type { BufferPool } from '../../../src/base/buffer-pool.js';
 import type { DataLinkHandler, DataLinks, DataPeer } from '../../../src/actors/ecc/ports.js';
-import type { LinkSelf } from '../../../src/links/data/greeting.js';
+import type { LinkSelf } from '../../../src/links/data/handshake.js';
 import { ByteReader } from '../../../src/base/byte-reader.js';
 import { ByteWriter } from '../../../src/base/byte-writer.js';
 import type { Incarnation, NodeId } from '../../../src/base/ids.js';
 import type { Prng } from '../../../src/base/prng.js';
-import { sameMember, type GroupMember } from '../../../src/cluster/cluster-map.js';
+import { sameMember, type GroupMember } from '../../../src/cluster/map/cluster-map.js';
 import { BATCHED_APPENDS_CLUSTER_VERSION } from '../../../src/cluster/cluster-version.js';
-import { decodeMessageBatch, encodeMessageBatch } from '../../../src/replication/turn-codec.js';
+import { decodeMessageBatch, encodeMessageBatch } from '../../../src/replication/batch-codec.js';
 import { type DataMessage, isKept } from '../../../src/replication/messages.js';
 import type { SimThread } from '../thread.js';
 import type { DataConnection } from './data-connection.js';

@@ -7,7 +7,7 @@
  *   declaration on, until the group is whole again. The keys of all others may not, and nothing may be read that was not there.
  * - Once the group is whole, every sealed segment can be rebuilt from any k again (decodability-checker.ts); until then it may lack some.
  */
-import { neededMembers, sameMember, type ClusterMap, type Group } from '../../../src/cluster/cluster-map.js';
+import { neededMembers, sameMember, type ClusterMap, type Group } from '../../../src/cluster/map/cluster-map.js';
 import { partitionOfSlot, slotOf } from '../../../src/cluster/slots.js';
 import type { KvResult } from '../../checker/kv-model.js';
 import type { OperationHandle } from '../../checker/recorder.js';

@@ -5,7 +5,7 @@ import {
   type ClusterMap,
   type Group,
   type GroupMember,
-} from '../../../src/cluster/cluster-map.js';
+} from '../../../src/cluster/map/cluster-map.js';
 import type { EccLife } from './ecc-life.js';
 
 export interface EccCluster {

@@ -1,7 +1,7 @@
 /** One life of a node of ecc mode as the checkers see it from outside: its replicas, its map, its right to answer. */
-import { LeaseReader, type LeaseReaderDeps } from '../../../src/actors/control/lease-memory.js';
-import type { RestoredImages } from '../../../src/actors/ecc/inheritance.js';
-import { EMPTY_MAP, type ClusterMap, type Group, type GroupMember } from '../../../src/cluster/cluster-map.js';
+import { LeaseReader, type LeaseReaderDeps } from '../../../src/actors/control/ecc/lease-memory.js';
+import type { RestoredImages } from '../../../src/actors/ecc/restored-images.js';
+import { EMPTY_MAP, type ClusterMap, type Group, type GroupMember } from '../../../src/cluster/map/cluster-map.js';
 import type { NodeMemory } from '../../../src/replication/node-memory.js';
 import type { GroupReplica } from '../../../src/replication/group-replica.js';
 import type { PartitionState } from '../../../src/replication/partition-state.js';

@@ -2,8 +2,8 @@
 import { chooseKernel } from '../../../src/threads/codec-pool/xor-kernels.js';
 import type { ControlEvent } from '../../../src/actors/control/events.js';
 import type { Prng } from '../../../src/base/prng.js';
-import { sameMember, type ClusterMap, type Group, type GroupMember } from '../../../src/cluster/cluster-map.js';
-import type { Heartbeat } from '../../../src/cluster/heartbeat.js';
+import { sameMember, type ClusterMap, type Group, type GroupMember } from '../../../src/cluster/map/cluster-map.js';
+import type { Heartbeat } from '../../../src/cluster/leases/heartbeat.js';
 import { erasureCode } from '../../../src/erasure/erasure-code.js';
 import { ErasureCodec } from '../../../src/erasure/erasure-codec.js';
 import type { PeerMessage } from '../../../src/raft/messages.js';

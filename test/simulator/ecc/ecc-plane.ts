@@ -1,12 +1,12 @@
 /** The data side of one life in ecc mode: the objects of the real node on simulated links, clocks and codec pool. */
 import type { Checkpoints } from '../../../src/actors/ecc/disk/checkpoints.js';
-import type { ClusterMap } from '../../../src/cluster/cluster-map.js';
-import type { Persist } from '../../../src/cluster/members.js';
+import type { ClusterMap } from '../../../src/cluster/map/cluster-map.js';
+import type { Persist } from '../../../src/cluster/membership/members.js';
 import type { MemoryDisk } from '../../support/memory-disk.js';
 import { checkTrimming, diskRulesOf } from './power-cuts.js';
 import type { Holdable } from '../../../src/actors/ecc/partition/near-holds.js';
 import { NULL_METRICS } from '../../../src/base/metrics.js';
-import { leasePublisher, leaseReader, newLeaseMemory } from '../../../src/actors/control/lease-memory.js';
+import { leasePublisher, leaseReader, newLeaseMemory } from '../../../src/actors/control/ecc/lease-memory.js';
 import type { ControlEvent } from '../../../src/actors/control/events.js';
 import type { RebuildPool } from '../../../src/actors/recovery/segment-solver.js';
 import { ShardStore } from '../../../src/actors/shard-store.js';
@@ -17,7 +17,7 @@ import type { Prng } from '../../../src/base/prng.js';
 import type { ErasureCodec } from '../../../src/erasure/erasure-codec.js';
 import { runRebuild, type RebuildJob } from '../../../src/recovery/rebuild-plan.js';
 import { GroupReplica } from '../../../src/replication/group-replica.js';
-import { seedOfCluster, SipKeyHash } from '../../../src/store/key-hash.js';
+import { seedOfCluster, SipKeyHash } from '../../../src/store/index/key-hash.js';
 import type { Caller, GetReply, GetRequest, KvRequest } from '../../../src/store/requests.js';
 import { RequestSender } from '../requests.js';
 import type { PlaneDeps, PlaneSetup, SimPlane } from '../sim-mode.js';

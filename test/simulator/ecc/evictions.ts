@@ -9,9 +9,15 @@
  */
 import { visitEntry } from '../../../src/replication/entry-codec.js';
 import { PROMISE_MS } from '../../../src/service/near/messages.js';
-import { decodeHeadValue } from '../../../src/store/fragments.js';
-import type { Location } from '../../../src/store/layout.js';
-import { isNumbered, RECORD_HEAD, RECORD_LAZY_FREE, type RecordRefs, RecordView } from '../../../src/store/record.js';
+import { decodeHeadValue } from '../../../src/store/segments/fragments.js';
+import type { Location } from '../../../src/store/segments/layout.js';
+import {
+  isNumbered,
+  RECORD_HEAD,
+  RECORD_LAZY_FREE,
+  type RecordRefs,
+  RecordView,
+} from '../../../src/store/segments/record.js';
 import { HASH_KEYS, historyKeysOf } from '../hashes.js';
 import { LARGE_KEYS } from '../large-collections.js';
 import type { World } from '../world.js';

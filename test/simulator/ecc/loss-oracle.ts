@@ -3,7 +3,7 @@
  * lost, or taken out and not back yet. Says what may go wrong now so that it stays within that, whatever follows, and notices
  * when it has not.
  */
-import type { Group } from '../../../src/cluster/cluster-map.js';
+import type { Group } from '../../../src/cluster/map/cluster-map.js';
 import type { SimNode } from '../node.js';
 import type { World } from '../world.js';
 import { departedSurvivorsOf, lifeOf, survivorsOf, type EccCluster } from './ecc-cluster.js';

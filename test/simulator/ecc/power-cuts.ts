@@ -17,9 +17,9 @@ import {
   membersOf,
   neededMembers,
   sameMember,
-} from '../../../src/cluster/cluster-map.js';
-import { overdueFlushMs } from '../../../src/cluster/ecc-timings.js';
-import type { Persist } from '../../../src/cluster/members.js';
+} from '../../../src/cluster/map/cluster-map.js';
+import { overdueFlushMs } from '../../../src/cluster/leases/ecc-timings.js';
+import type { Persist } from '../../../src/cluster/membership/members.js';
 import { partitionOfSlot, slotOf } from '../../../src/cluster/slots.js';
 import type { KvInput, KvResult } from '../../checker/kv-model.js';
 import { type HistoryEvent } from '../../checker/recorder.js';

@@ -6,8 +6,8 @@
  * and again until it is mended.
  */
 import type { Prng } from '../../../src/base/prng.js';
-import { RecordView } from '../../../src/store/record.js';
-import type { Segment } from '../../../src/store/segment.js';
+import { RecordView } from '../../../src/store/segments/record.js';
+import type { Segment } from '../../../src/store/segments/segment.js';
 import type { EccLife } from './ecc-life.js';
 
 export interface SegmentFlip {

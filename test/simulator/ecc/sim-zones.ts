@@ -1,5 +1,5 @@
 /** The zones of a simulated cluster: where nodes are, and whether the holders of each group are spread evenly over them when all is at rest. */
-import type { Group } from '../../../src/cluster/cluster-map.js';
+import type { Group } from '../../../src/cluster/map/cluster-map.js';
 
 /** By turns: n1, n2, n3 and so on are in different ones. */
 export function zoneOfHost(host: string, zones: number): string {

@@ -3,15 +3,15 @@
  * folder back, a file that is spent is still there, a write is torn. None of that takes from a group what it cannot do without.
  */
 import type { Checkpoints } from '../../../src/actors/ecc/disk/checkpoints.js';
-import { RestoredImages } from '../../../src/actors/ecc/inheritance.js';
+import { RestoredImages } from '../../../src/actors/ecc/restored-images.js';
 import type { Prng } from '../../../src/base/prng.js';
-import { formerMember, type Group, type GroupMember } from '../../../src/cluster/cluster-map.js';
+import { formerMember, type Group, type GroupMember } from '../../../src/cluster/map/cluster-map.js';
 import type { ErasureCodec } from '../../../src/erasure/erasure-codec.js';
 import type { GroupImage } from '../../../src/replication/group-image.js';
 import type { ReadImage } from '../../../src/replication/image-codec.js';
 import type { ReadJournal, ReplayDeps } from '../../../src/replication/journal-replay.js';
 import type { MemoryRules } from '../../../src/store/reclaim/memory-cap.js';
-import { SlabPool } from '../../../src/store/slab-pool.js';
+import { SlabPool } from '../../../src/store/segments/slab-pool.js';
 import { fileOf } from '../../support/images.js';
 import { MemoryDisk, ValueFiles } from '../../support/memory-disk.js';
 import type { SimDisk } from '../disk.js';

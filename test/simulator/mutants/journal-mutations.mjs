@@ -75,7 +75,7 @@ export const JOURNAL_MUTATIONS = [
   {
     name: 'shutdown-image-not-adopted',
     breaks: 'I36: a journal starts from the shutdown image',
-    file: 'src/actors/ecc/inheritance.ts',
+    file: 'src/actors/ecc/restored-images.ts',
     find: '!(isResumed && tryAdopt(image))',
     put: 'true',
   },

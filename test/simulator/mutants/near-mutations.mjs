@@ -54,7 +54,7 @@ export const NEAR_MUTATIONS = [
     name: 'end-without-recall',
     world: 'near',
     breaks: 'I30 c: what ends a key recalls it too',
-    file: 'src/store/watch/key-news.ts',
+    file: 'src/store/watch/key-event-buffer.ts',
     find: 'this.onChanged(key);\n    if (reason',
     put: 'this.watch.onChanged(key);\n    if (reason',
   },

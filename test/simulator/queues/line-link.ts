@@ -1,6 +1,6 @@
 /** The link over which a node reaches the lines of another one: in order, until a process ends or something is sent into a cut. */
 import type { Prng } from '../../../src/base/prng.js';
-import type { WaitQueueOwner, WaitQueues, Ticket } from '../../../src/service/waiting/lines.js';
+import type { WaitQueueOwner, WaitQueues, Ticket } from '../../../src/service/waiting/wait-queues.js';
 import type { Party } from '../call.js';
 import { Hop } from '../hop.js';
 import type { Network } from '../network.js';

@@ -3,7 +3,7 @@ import { decodeReplies, encodeCommands } from '../../../src/redis/scripts/progra
 import { assert } from '../../../src/base/assert.js';
 import { fromLatin1, toLatin1 } from '../../../src/base/bytes.js';
 import { DcacheError } from '../../../src/base/errors.js';
-import { type WaitQueueOwner, WaitQueues } from '../../../src/service/waiting/lines.js';
+import { type WaitQueueOwner, WaitQueues } from '../../../src/service/waiting/wait-queues.js';
 import { Waits } from '../../../src/service/waiting/waits.js';
 import type { KvReply, KvRequest } from '../../../src/store/requests.js';
 import type { Life } from '../life.js';

@@ -1,10 +1,10 @@
 /** The parameters of a run in ecc mode: codes, leases, segment sizes and data links on top of what both modes have. */
 import { LIMITS } from '../../../src/base/limits.js';
 import { checkCode, defaultCode, type Code } from '../../../src/cluster/code-layout.js';
-import type { EccTimings } from '../../../src/cluster/ecc-timings.js';
-import { type Persist, PERSISTS } from '../../../src/cluster/members.js';
+import type { EccTimings } from '../../../src/cluster/leases/ecc-timings.js';
+import { type Persist, PERSISTS } from '../../../src/cluster/membership/members.js';
 import { partitionOfSlot, slotOf } from '../../../src/cluster/slots.js';
-import { MAX_SEGMENTS, SegmentLayout } from '../../../src/store/layout.js';
+import { MAX_SEGMENTS, SegmentLayout } from '../../../src/store/segments/layout.js';
 import { minMemoryLimitBytes } from '../../../src/replication/memory-reserve.js';
 import { NO_CAP, type EvictionPolicy, type MemoryRules } from '../../../src/store/reclaim/memory-cap.js';
 import {

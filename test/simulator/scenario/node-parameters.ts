@@ -1,6 +1,6 @@
 /** What a node of either mode is configured with, and the disk it runs on. */
 import type { FlowLimits } from '../../../src/actors/control/control-options.js';
-import type { SnapshotPolicy } from '../../../src/actors/control/snapshot-keeper.js';
+import type { SnapshotPolicy } from '../../../src/actors/control/snapshots/snapshot-keeper.js';
 import type { Draw } from './draw.js';
 import type { DiskParameters } from './parameters.js';
 

@@ -4,7 +4,7 @@
  */
 import type { Mode } from '../../../src/base/ids.js';
 import type { ControlTimings, FlowLimits } from '../../../src/actors/control/control-options.js';
-import type { SnapshotPolicy } from '../../../src/actors/control/snapshot-keeper.js';
+import type { SnapshotPolicy } from '../../../src/actors/control/snapshots/snapshot-keeper.js';
 import type { MemoryRules } from '../../../src/store/reclaim/memory-cap.js';
 import type { AddressParameters } from './address-parameters.js';
 import { Draw } from './draw.js';

@@ -1,8 +1,8 @@
 /** How much of a store is moved and left dead while it is written to, and once nobody writes any more. */
 import { expect, it } from 'vitest';
 import { Prng } from '../../../src/base/prng.js';
-import { STANDARD_LAYOUT } from '../../../src/store/layout.js';
-import type { SegmentStore } from '../../../src/store/segment-store.js';
+import { STANDARD_LAYOUT } from '../../../src/store/segments/layout.js';
+import type { SegmentStore } from '../../../src/store/segments/segment-store.js';
 import { bytes, patterned, smallStore } from '../store-fixture.js';
 
 const KEYS = 400;

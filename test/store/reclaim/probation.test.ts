@@ -2,8 +2,8 @@
 import { describe, expect, it } from 'vitest';
 import { Prng } from '../../../src/base/prng.js';
 import { unitInterval, ZipfianRanks } from '../../../src/bench/workload/key-chooser.js';
-import { offsetOf, segmentOf } from '../../../src/store/layout.js';
-import type { SegmentStore } from '../../../src/store/segment-store.js';
+import { offsetOf, segmentOf } from '../../../src/store/segments/layout.js';
+import type { SegmentStore } from '../../../src/store/segments/segment-store.js';
 import { bytes, SMALL_LAYOUT, smallStore } from '../store-fixture.js';
 
 const CAPACITY = 3_000;

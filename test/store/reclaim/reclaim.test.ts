@@ -1,9 +1,9 @@
 /** A store that shares its node's memory with others makes room, a step at a time: what goes, what stays, and how much is moved for it. */
 import { describe, expect, it } from 'vitest';
-import type { PartitionStore } from '../../../src/store/partition-store.js';
-import { RecordView } from '../../../src/store/record.js';
-import type { SegmentStore } from '../../../src/store/segment-store.js';
-import { hashOfPartition } from '../../../src/store/state-hash.js';
+import type { PartitionStore } from '../../../src/store/segments/partition-store.js';
+import { RecordView } from '../../../src/store/segments/record.js';
+import type { SegmentStore } from '../../../src/store/segments/segment-store.js';
+import { hashOfPartition } from '../../../src/store/snapshot/state-hash.js';
 import { bytes, Mirror, patterned, SMALL_LAYOUT, smallStore } from '../store-fixture.js';
 
 const BUDGET_BYTES = 2_048;

@@ -6,7 +6,7 @@ import { erasureCode } from '../../../src/erasure/erasure-code.js';
 import { ErasureCodec } from '../../../src/erasure/erasure-codec.js';
 import { loopKernel, type XorKernel } from '../../../src/erasure/xor-kernel.js';
 import type { RebuildJob } from '../../../src/recovery/rebuild-plan.js';
-import { hashBytes } from '../../../src/store/byte-hash.js';
+import { hashBytes } from '../../../src/store/segments/byte-hash.js';
 import { builtFile } from '../../built.js';
 import { at, complete, emptyShards, randomShards } from '../../erasure/shards.js';
 

@@ -10,8 +10,8 @@
 import { DcacheError, reasonOf } from '../../../base/errors.js';
 import type { ClusterId } from '../../../base/ids.js';
 import type { Logger } from '../../../base/log.js';
-import { type Group, type GroupMember, shardPositionOf } from '../../../cluster/cluster-map.js';
-import type { Persist } from '../../../cluster/members.js';
+import { type Group, type GroupMember, shardPositionOf } from '../../../cluster/map/cluster-map.js';
+import type { Persist } from '../../../cluster/membership/members.js';
 import type { GroupImage, ImageHead, LiveHoldings } from '../../../replication/group-image.js';
 import { cutImage, isLacking } from '../../../replication/image-codec.js';
 import type { ReadJournal } from '../../../replication/journal-replay.js';

@@ -1,5 +1,5 @@
 /** Tracks what the disk holds of one group: from which file on the journal covers it, and the image that is being written. */
-import type { Group } from '../../../cluster/cluster-map.js';
+import type { Group } from '../../../cluster/map/cluster-map.js';
 import { type GroupImage, type ImageHead, nameOf } from '../../../replication/group-image.js';
 import type { GroupJournal } from '../../../replication/group-journal.js';
 import type { ImageCut } from '../../../replication/image-codec.js';

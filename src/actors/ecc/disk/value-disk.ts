@@ -1,5 +1,5 @@
 /** The disk of a node in ecc mode as those see it who keep journal and images on it (disk/value-folder.ts, or a simulated one). */
-import { DEFAULT_ECC_TIMINGS, overdueFlushMs } from '../../../cluster/ecc-timings.js';
+import { DEFAULT_ECC_TIMINGS, overdueFlushMs } from '../../../cluster/leases/ecc-timings.js';
 
 /** All of these resolve when it is flushed. What is asked of the journal is done in order, and so is what is asked of one group's image. */
 export interface ValueDisk {

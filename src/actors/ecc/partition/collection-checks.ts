@@ -2,7 +2,7 @@
  * A read of a whole collection is decided in one turn, as every request is. Most of its work is to hold each bucket against what was sealed, and to see that
  * none is lost: for a large one that is done in the turns before. Buckets that are written meanwhile need neither.
  */
-import { RECORD_HASH_HEAD } from '../../../store/record.js';
+import { RECORD_HASH_HEAD } from '../../../store/segments/record.js';
 import type { PendingRequest } from '../../data/pending-request.js';
 import type { LedPartition } from '../replica.js';
 import type { KeyedRequest } from './decisions.js';

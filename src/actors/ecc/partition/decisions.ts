@@ -1,6 +1,6 @@
 /** What requests mean for the store of a partition, by the same rules as in raft mode (store/kv-decisions.ts). */
 import { KvDecisions, NotedMisses } from '../../../store/kv-decisions.js';
-import type { ValueWrite } from '../../../store/logged-writes.js';
+import type { ValueWrite } from '../../../store/log/logged-writes.js';
 import type {
   KeyRequest,
   KeyWrite,
@@ -11,7 +11,7 @@ import type {
   WriteRequest,
 } from '../../../store/requests.js';
 import { segmentsNeeded } from '../../../store/segments-needed.js';
-import type { FragmentRun } from '../../../store/values.js';
+import type { FragmentRun } from '../../../store/segments/values.js';
 import type { LedPartition } from '../replica.js';
 
 /** Requests that name a key. */

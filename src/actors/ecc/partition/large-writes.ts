@@ -8,14 +8,14 @@
  */
 import { DcacheError } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
-import type { ValueWrite } from '../../../store/logged-writes.js';
+import type { ValueWrite } from '../../../store/log/logged-writes.js';
 import type { KeyWrite, KvRequest, PinnedValue, WriteReply } from '../../../store/requests.js';
-import type { FragmentRun } from '../../../store/values.js';
+import type { FragmentRun } from '../../../store/segments/values.js';
 import type { PendingRequest } from '../../data/pending-request.js';
 import type { PieceSizes } from '../../data/piece-sizes.js';
 import type { Scheduler } from '../../runtime/scheduler.js';
 import type { LedPartition } from '../replica.js';
-import type { PartitionClock } from '../../../store/log-clock.js';
+import type { PartitionClock } from '../../../store/log/log-clock.js';
 
 export interface LargeWritesDeps {
   readonly primary: Pick<LedPartition, 'store'>;

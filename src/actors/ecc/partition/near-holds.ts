@@ -7,14 +7,14 @@
 import { LIMITS } from '../../../base/limits.js';
 import { PROMISE_MS } from '../../../service/near/messages.js';
 import type { KvRequest } from '../../../store/requests.js';
-import type { KeptCopies } from '../../../store/watch/key-news.js';
+import type { KeptCopies } from '../../../store/watch/key-event-buffer.js';
 import {
   ALL_KEYS,
   NO_INVALIDATIONS,
   PendingInvalidations,
   type Invalidation,
   type InvalidatedKeys,
-} from '../../../store/watch/recalls.js';
+} from '../../../store/watch/invalidations.js';
 import type { Scheduler } from '../../runtime/scheduler.js';
 
 export interface Holder {

@@ -1,9 +1,9 @@
 /** Ends the keys of one partition that this node leads: by one entry where all of them go (docs/replication.md, I23), else a chunk a turn. */
 import { ALL_DATABASES } from '../../../store/databases.js';
-import { FIRST_TAG } from '../../../store/hash-index.js';
+import { FIRST_TAG } from '../../../store/index/hash-index.js';
 import { removeKeys } from '../../../store/remove-keys.js';
 import type { PendingRequest } from '../../data/pending-request.js';
-import type { PartitionServiceDeps, Serving } from './partition-parts.js';
+import type { PartitionServiceDeps, Serving } from './partition-deps.js';
 import type { LedPartition } from '../replica.js';
 
 /** Keys that a flush removes in one entry, where other members do not know a flush, or other databases have keys that stay. */

@@ -1,7 +1,7 @@
 /** Runs scripts where their keys are led: each on a copy of its keys, and what has come of it is carried out in the same turn (docs/replication.md, I27). */
 import { bytesEqual } from '../../../base/bytes.js';
 import { slotOf } from '../../../cluster/slots.js';
-import type { ReadKey } from '../../../store/draft-store.js';
+import type { ReadKey } from '../../../store/overlay/transaction-overlay.js';
 import type { KeyRequest, KeyWrite, KvReply, KvRequest } from '../../../store/requests.js';
 import {
   type BuiltKeys,
@@ -15,10 +15,10 @@ import {
 } from '../../../store/scripts.js';
 import { LongScripts, tooManyChanges } from '../../data/long-scripts.js';
 import type { PendingRequest } from '../../data/pending-request.js';
-import type { PartitionServiceDeps, Serving } from './partition-parts.js';
+import type { PartitionServiceDeps, Serving } from './partition-deps.js';
 import type { KeyedRequest } from './decisions.js';
 
-/** What scripts have in common with other requests (general-way.ts). */
+/** What scripts have in common with other requests (slow-path.ts). */
 interface Way {
   attempt(pending: PendingRequest): void;
   waitToAttempt(pending: PendingRequest): void;

@@ -1,6 +1,6 @@
 /**
  * Answers the requests for one partition while this node is its primary (docs/replication.md). Gets and sets of small values are decided here, all others
- * in general-way.ts.
+ * in slow-path.ts.
  *
  * A request is decided in one turn on the newest state, committed or not, and its answer waits until everything that it looked
  * at is committed (I7). An answer without a command of its own also needs the lease, which is looked at after the value has been
@@ -16,16 +16,16 @@ import type { ByteSlab } from '../../../base/bytes.js';
 import { asDcacheError, DcacheError } from '../../../base/errors.js';
 import { storedExpiry } from '../../../store/commands/write-options.js';
 import { releaseReply, type GetReply, type GetRequest, type KeyWrite, type KvReply } from '../../../store/requests.js';
-import { KeyEventBuffer } from '../../../store/watch/key-news.js';
+import { KeyEventBuffer } from '../../../store/watch/key-event-buffer.js';
 import { KeyWatch } from '../../../store/watch/key-watch.js';
-import { areOver, NO_INVALIDATIONS, type Invalidation } from '../../../store/watch/recalls.js';
+import { areOver, NO_INVALIDATIONS, type Invalidation } from '../../../store/watch/invalidations.js';
 import { SMALL_SET_BYTES } from '../../../store/write-cost.js';
 import type { PendingRequest } from '../../data/pending-request.js';
 import { PIECE_SIZES } from '../../data/piece-sizes.js';
-import { SlowPath } from './general-way.js';
+import { SlowPath } from './slow-path.js';
 import type { Holdable } from './near-holds.js';
-import type { PartitionServiceDeps, Serving } from './partition-parts.js';
-import type { PartitionMaintenance } from './partition-upkeep.js';
+import type { PartitionServiceDeps, Serving } from './partition-deps.js';
+import type { PartitionMaintenance } from './partition-maintenance.js';
 import type { LedPartition } from '../replica.js';
 
 type SetRequest = Extract<KeyWrite, { readonly type: 'set' }>;

@@ -5,11 +5,18 @@ import { parseSystems, SYSTEMS, type SystemName } from '../../../bench/compare/s
 import { MIN_ROUNDS } from '../../../bench/measure/statistics.js';
 import type { CompareReport } from '../../../bench/report/compare-report.js';
 import { BaseCommand, parseDuration } from '../../base-command.js';
-import { clientsFlag, DEFAULT_CLIENTS, inRange, MAX_CLIENTS, workloadFlags, workloadOf } from '../../bench-flags.js';
-import { compareTables } from '../../compare-table.js';
-import { codeFlags } from '../../node-flags.js';
-import { startProgress } from '../../progress.js';
-import { checkOutput, replaceFiles } from '../../output-file.js';
+import {
+  clientsFlag,
+  DEFAULT_CLIENTS,
+  inRange,
+  MAX_CLIENTS,
+  workloadFlags,
+  workloadOf,
+} from '../../flags/bench-flags.js';
+import { compareTables } from '../../tables/compare-table.js';
+import { codeFlags } from '../../flags/node-flags.js';
+import { startProgress } from '../../output/progress.js';
+import { checkOutput, replaceFiles } from '../../output/output-file.js';
 
 const LEAST_ROUND_MS = 100;
 

@@ -2,7 +2,7 @@ import { Args, Flags } from '@oclif/core';
 import { existsSync, realpathSync } from 'node:fs';
 import { DcacheError } from '../../../base/errors.js';
 import { BaseCommand } from '../../base-command.js';
-import { checkOutput, replaceFiles } from '../../output-file.js';
+import { checkOutput, replaceFiles } from '../../output/output-file.js';
 
 const DEFAULT_OUTPUT = 'report.html';
 const MAX_OUTPUTS = 10_000;

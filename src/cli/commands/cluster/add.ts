@@ -4,7 +4,7 @@ import { askCluster } from '../../ask-cluster.js';
 import { BaseCommand, connectionFlags } from '../../base-command.js';
 import { fetchReport } from '../../report-source.js';
 import { aboutHost } from '../../../reports/status/start-command.js';
-import { joinCommand } from '../../start-command.js';
+import { joinCommand } from '../../hints/start-command.js';
 
 export default class ClusterAdd extends BaseCommand {
   static override summary = 'Let a new node join the cluster';

@@ -1,6 +1,6 @@
 import { BaseCommand, connectionFlags } from '../../base-command.js';
 import { fetchReport } from '../../report-source.js';
-import { mapTable } from '../../map-table.js';
+import { mapTable } from '../../tables/map-table.js';
 
 export default class ClusterMap extends BaseCommand {
   static override summary = 'Show which node holds which part of the data, and who leads it';

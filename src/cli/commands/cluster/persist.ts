@@ -2,7 +2,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { Args } from '@oclif/core';
 import { setPersist } from '../../../grpc/cluster-client.js';
 import { DcacheError } from '../../../base/errors.js';
-import { PERSIST_CHOICE } from '../../../cluster/members.js';
+import { PERSIST_CHOICE } from '../../../cluster/membership/members.js';
 import type { ClusterReport } from '../../../reports/cluster-report.js';
 import { diskProblems } from '../../../reports/status/sentences.js';
 import { askCluster } from '../../ask-cluster.js';

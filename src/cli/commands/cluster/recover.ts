@@ -14,9 +14,9 @@ import { acceptDataLoss, confirmWithOperator } from '../../recover/accept-loss.j
 import { RecoveryScreen } from '../../recover/recovery-screen.js';
 import { type RecoveryWatch, type Verdict } from '../../recover/recovery-watch.js';
 import { watchRecovery } from '../../recover/watch-recovery.js';
-import { reaching } from '../../reaching.js';
+import { reaching } from '../../hints/connection-hints.js';
 import { reportSource, type ReportSource } from '../../report-source.js';
-import { joinCommand } from '../../start-command.js';
+import { joinCommand } from '../../hints/start-command.js';
 import { handleInterrupt } from '../../../system/stop-signals.js';
 
 const EXIT_CODES: Readonly<Record<Verdict, number>> = {

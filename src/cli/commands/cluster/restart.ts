@@ -1,10 +1,10 @@
 import { Flags } from '@oclif/core';
 import { assertNever } from '../../../base/assert.js';
 import { BaseCommand, connectionFlags, parseDuration } from '../../base-command.js';
-import { dialerOf } from '../../credentials.js';
-import { progressMaker, SILENT, type Progress } from '../../progress.js';
+import { dialerOf } from '../../flags/credentials.js';
+import { progressMaker, SILENT, type Progress } from '../../output/progress.js';
 import { reportSource } from '../../report-source.js';
-import { restartOne, restartOrder, type RestartEvent } from '../../rolling-restart.js';
+import { restartOne, restartOrder, type RestartEvent } from '../../nodes/rolling-restart.js';
 import { presentTime } from '../../../base/amounts.js';
 
 /** Of the bar of one node. */

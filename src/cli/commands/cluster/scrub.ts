@@ -4,10 +4,10 @@ import { scrubNode } from '../../../grpc/scrub-client.js';
 import { asDcacheError, EXIT_DATA, EXIT_UNAVAILABLE } from '../../../base/errors.js';
 import { isBack } from '../../../cluster/redundancy.js';
 import { BaseCommand, connectionFlags } from '../../base-command.js';
-import { dialerOf } from '../../credentials.js';
+import { dialerOf } from '../../flags/credentials.js';
 import { fetchReport } from '../../report-source.js';
-import { startProgress } from '../../progress.js';
-import { scrubTable, totalOf, verdictOf, type ScrubbedNode } from '../../scrub-table.js';
+import { startProgress } from '../../output/progress.js';
+import { scrubTable, totalOf, verdictOf, type ScrubbedNode } from '../../tables/scrub-table.js';
 
 /** The bar shows parts of this. */
 const WHOLE = 1_000;

@@ -2,11 +2,11 @@ import { Flags } from '@oclif/core';
 import { asDcacheError, EXIT_DATA } from '../../../base/errors.js';
 import type { ClusterReport } from '../../../reports/cluster-report.js';
 import { BaseCommand, connectionFlags } from '../../base-command.js';
-import { isStdoutClosed, stdoutDrained } from '../../output.js';
-import { reaching } from '../../reaching.js';
+import { isStdoutClosed, stdoutDrained } from '../../output/output.js';
+import { reaching } from '../../hints/connection-hints.js';
 import { reportSource, type ReportSource } from '../../report-source.js';
 import { faultToleranceOf, reportsLoss } from '../../../reports/status/cluster-state.js';
-import { statusTable } from '../../status-table.js';
+import { statusTable } from '../../tables/status-table.js';
 import { handleInterrupt } from '../../../system/stop-signals.js';
 
 const WATCH_MS = 1_000;

@@ -1,8 +1,8 @@
 import { Args } from '@oclif/core';
 import { typedKey } from '../../../base/bytes.js';
 import { BaseCommand, connectionFlags, withClient } from '../../base-command.js';
-import { fileFlag, keyArg } from '../../kv-flags.js';
-import { pipedNote, readValue } from '../../read-value.js';
+import { fileFlag, keyArg } from '../../flags/kv-flags.js';
+import { pipedNote, readValue } from '../../flags/read-value.js';
 
 export default class KvAppend extends BaseCommand {
   static override summary = 'Add bytes at the end of a value';

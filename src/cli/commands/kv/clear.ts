@@ -4,8 +4,8 @@ import { asDcacheError, DcacheError } from '../../../base/errors.js';
 import type { DcacheClient } from '../../../client/client.js';
 import { BaseCommand, connectionFlags, withClient } from '../../base-command.js';
 import { NegativeAnswer } from '../../failure.js';
-import { patternHint, prefixArg } from '../../kv-flags.js';
-import { startProgress } from '../../progress.js';
+import { patternHint, prefixArg } from '../../flags/kv-flags.js';
+import { startProgress } from '../../output/progress.js';
 import { confirmWithOperator } from '../../recover/accept-loss.js';
 
 /** Keys that are deleted together. */

@@ -3,7 +3,7 @@ import { typedKey } from '../../../base/bytes.js';
 import { DcacheError } from '../../../base/errors.js';
 import { BaseCommand, connectionFlags, withClient } from '../../base-command.js';
 import { NegativeAnswer } from '../../failure.js';
-import { keyArg } from '../../kv-flags.js';
+import { keyArg } from '../../flags/kv-flags.js';
 
 export default class KvDel extends BaseCommand {
   static override summary = 'Delete keys';

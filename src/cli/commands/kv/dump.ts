@@ -4,10 +4,10 @@ import { DcacheError } from '../../../base/errors.js';
 import { countDatabases, scanDatabases } from '../../../client/databases.js';
 import type { ItemOrHash } from '../../../client/hashes.js';
 import { BaseCommand, connectionFlags, withClient } from '../../base-command.js';
-import { patternHint, prefixArg } from '../../kv-flags.js';
-import { OutputFile } from '../../output-file.js';
-import { isStdoutClosed, writeStdout } from '../../output.js';
-import { startProgress } from '../../progress.js';
+import { patternHint, prefixArg } from '../../flags/kv-flags.js';
+import { OutputFile } from '../../output/output-file.js';
+import { isStdoutClosed, writeStdout } from '../../output/output.js';
+import { startProgress } from '../../output/progress.js';
 import { writeJsonLine } from '../../records/record.js';
 
 /** Lines are written when there are so many of them. */

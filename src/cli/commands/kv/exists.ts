@@ -1,7 +1,7 @@
 import { typedKey } from '../../../base/bytes.js';
 import { BaseCommand, connectionFlags, withClient } from '../../base-command.js';
 import { NegativeAnswer } from '../../failure.js';
-import { keyArg } from '../../kv-flags.js';
+import { keyArg } from '../../flags/kv-flags.js';
 
 export default class KvExists extends BaseCommand {
   static override summary = 'Say whether a key exists';

@@ -3,7 +3,7 @@ import { typedKey } from '../../../base/bytes.js';
 import { LIFETIME_CONDITIONS } from '../../../store/requests.js';
 import { BaseCommand, connectionFlags, parseTime, withClient } from '../../base-command.js';
 import { NegativeAnswer } from '../../failure.js';
-import { keyArg } from '../../kv-flags.js';
+import { keyArg } from '../../flags/kv-flags.js';
 
 export default class KvExpire extends BaseCommand {
   static override summary = 'Give a key a time to live';

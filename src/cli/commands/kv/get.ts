@@ -2,9 +2,9 @@ import { Flags } from '@oclif/core';
 import { presentValue, typedKey } from '../../../base/bytes.js';
 import { BaseCommand, connectionFlags, withClient } from '../../base-command.js';
 import { NegativeAnswer } from '../../failure.js';
-import { keyArg } from '../../kv-flags.js';
-import { checkOutput, replaceFiles } from '../../output-file.js';
-import { readableTtl, printValue } from '../../values.js';
+import { keyArg } from '../../flags/kv-flags.js';
+import { checkOutput, replaceFiles } from '../../output/output-file.js';
+import { readableTtl, printValue } from '../../tables/values.js';
 
 export default class KvGet extends BaseCommand {
   static override summary = 'Print the value of a key';

@@ -2,7 +2,7 @@ import { Args } from '@oclif/core';
 import { typedKey } from '../../../base/bytes.js';
 import { DcacheError } from '../../../base/errors.js';
 import { BaseCommand, connectionFlags, withClient } from '../../base-command.js';
-import { keyArg, parseInteger } from '../../kv-flags.js';
+import { keyArg, parseInteger } from '../../flags/kv-flags.js';
 
 const MAX_SHOWN_BYTES = 40;
 

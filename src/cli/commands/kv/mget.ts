@@ -1,6 +1,6 @@
 import { presentLine, presentValue, typedKey } from '../../../base/bytes.js';
 import { BaseCommand, connectionFlags, withClient } from '../../base-command.js';
-import { keyArg } from '../../kv-flags.js';
+import { keyArg } from '../../flags/kv-flags.js';
 
 export default class KvMget extends BaseCommand {
   static override summary = 'Print the values of several keys';

@@ -1,6 +1,6 @@
 import { Args } from '@oclif/core';
 import { BaseCommand, connectionFlags, withClient } from '../../base-command.js';
-import { parseEntry, ttlFlag, ttlOf } from '../../kv-flags.js';
+import { parseEntry, ttlFlag, ttlOf } from '../../flags/kv-flags.js';
 
 export default class KvMset extends BaseCommand {
   static override summary = 'Set several keys';

@@ -4,8 +4,8 @@ import { scanWithHashes } from '../../../client/hashes.js';
 import type { Collection } from '../../../store/collection.js';
 import type { Field } from '../../../store/hashes/fields.js';
 import { BaseCommand, connectionFlags, withClient } from '../../base-command.js';
-import { patternHint, prefixArg } from '../../kv-flags.js';
-import { isStdoutClosed } from '../../output.js';
+import { patternHint, prefixArg } from '../../flags/kv-flags.js';
+import { isStdoutClosed } from '../../output/output.js';
 import { presentCollection } from '../../records/collections.js';
 
 export default class KvScan extends BaseCommand {

@@ -2,9 +2,9 @@ import { Args, Flags } from '@oclif/core';
 import { presentValue, typedKey } from '../../../base/bytes.js';
 import { BaseCommand, connectionFlags, withClient } from '../../base-command.js';
 import { NegativeAnswer } from '../../failure.js';
-import { fileFlag, keyArg, ttlFlag, ttlOf } from '../../kv-flags.js';
-import { pipedNote, readNewValue } from '../../read-value.js';
-import { printValue } from '../../values.js';
+import { fileFlag, keyArg, ttlFlag, ttlOf } from '../../flags/kv-flags.js';
+import { pipedNote, readNewValue } from '../../flags/read-value.js';
+import { printValue } from '../../tables/values.js';
 
 export default class KvSet extends BaseCommand {
   static override summary = 'Set a key to a value';

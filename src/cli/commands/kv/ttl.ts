@@ -1,8 +1,8 @@
 import { typedKey } from '../../../base/bytes.js';
 import { BaseCommand, connectionFlags, withClient } from '../../base-command.js';
 import { NegativeAnswer } from '../../failure.js';
-import { keyArg } from '../../kv-flags.js';
-import { presentTtl, readableTtl } from '../../values.js';
+import { keyArg } from '../../flags/kv-flags.js';
+import { presentTtl, readableTtl } from '../../tables/values.js';
 
 export default class KvTtl extends BaseCommand {
   static override summary = 'Show how long a key has to live';

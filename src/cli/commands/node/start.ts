@@ -1,10 +1,10 @@
 import { EXIT_RESTART } from '../../../base/errors.js';
 import { BaseCommand } from '../../base-command.js';
 import { asFailure, exitCodeOf, reportServerFailure } from '../../failure.js';
-import { nodeFlags, nodeOptions } from '../../node-flags.js';
-import { jsonReporter, type NodeReporter } from '../../node-voice.js';
-import { reaching } from '../../reaching.js';
-import { runNode } from '../../run-node.js';
+import { nodeFlags, nodeOptions } from '../../flags/node-flags.js';
+import { jsonReporter, type NodeReporter } from '../../nodes/node-reporter.js';
+import { reaching } from '../../hints/connection-hints.js';
+import { runNode } from '../../nodes/run-node.js';
 import { standardWriter } from '../../../system/line-writer.js';
 
 export default class NodeStart extends BaseCommand {

@@ -10,8 +10,8 @@ import { quoted } from '../../../base/shell-words.js';
 import { DEFAULT_ENDPOINT_COUNT, defaultNode } from '../../../cluster/default-layout.js';
 import { BaseCommand } from '../../base-command.js';
 import type { CertificateAndKey, Validity } from '../../certificate-authority.js';
-import { programName } from '../../program.js';
-import { type FileContent, replaceFiles } from '../../output-file.js';
+import { programName } from '../../hints/program.js';
+import { type FileContent, replaceFiles } from '../../output/output-file.js';
 
 const DAY_MS = 86_400_000;
 /** Clocks differ. */

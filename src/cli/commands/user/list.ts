@@ -1,7 +1,7 @@
 import { listUsers } from '../../../grpc/cluster-client.js';
 import { askCluster } from '../../ask-cluster.js';
 import { BaseCommand, connectionFlags } from '../../base-command.js';
-import { NO_USERS_YET, typedChannels, typedPrefixes, userTable } from '../../users/user-words.js';
+import { NO_USERS_YET, typedChannels, typedPrefixes, userTable } from '../../users/user-tables.js';
 
 export default class UserList extends BaseCommand {
   static override summary = 'Show the users, and what each may do';

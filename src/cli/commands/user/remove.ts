@@ -2,7 +2,7 @@ import { Args } from '@oclif/core';
 import { listUsers, removeUser } from '../../../grpc/cluster-client.js';
 import { askCluster } from '../../ask-cluster.js';
 import { BaseCommand, connectionFlags } from '../../base-command.js';
-import { anonymousAccessNote } from '../../users/user-words.js';
+import { anonymousAccessNote } from '../../users/user-tables.js';
 
 export default class UserRemove extends BaseCommand {
   static override summary = 'Remove a user';

@@ -1,9 +1,9 @@
 /** Five nodes with journals, on virtual time. Group 0 has data on n1, n2, n3 and parity on n4, n5. */
 import { describe, expect, test, vi } from 'vitest';
 import { DcacheError } from '../../../../src/base/errors.js';
-import type { ClusterMap } from '../../../../src/cluster/cluster-map.js';
+import type { ClusterMap } from '../../../../src/cluster/map/cluster-map.js';
 import { NEWEST_CLUSTER_VERSION } from '../../../../src/cluster/cluster-version.js';
-import type { Persist } from '../../../../src/cluster/members.js';
+import type { Persist } from '../../../../src/cluster/membership/members.js';
 import { partitionOfSlot, slotOf } from '../../../../src/cluster/slots.js';
 import type { KvRequest } from '../../../../src/store/requests.js';
 import { applyAll, groupOf, newMap } from '../../../cluster/some-maps.js';

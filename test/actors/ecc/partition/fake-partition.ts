@@ -2,10 +2,10 @@
 import { ValuePacker } from '../../../../src/compression/value-packer.js';
 import type { Pressure } from '../../../../src/replication/node-memory.js';
 import type { LedPartition } from '../../../../src/actors/ecc/replica.js';
-import { seedOfCluster, SipKeyHash } from '../../../../src/store/key-hash.js';
-import type { LocationCommands } from '../../../../src/store/location-commands.js';
-import type { PartitionStore } from '../../../../src/store/partition-store.js';
-import { SegmentStore } from '../../../../src/store/segment-store.js';
+import { seedOfCluster, SipKeyHash } from '../../../../src/store/index/key-hash.js';
+import type { LocationCommands } from '../../../../src/store/segments/location-commands.js';
+import type { PartitionStore } from '../../../../src/store/segments/partition-store.js';
+import { SegmentStore } from '../../../../src/store/segments/segment-store.js';
 
 export class FakePartition implements LedPartition {
   readonly store: SegmentStore;

@@ -1,4 +1,4 @@
-/** The two ways of a set (partition-service.ts, general-way.ts), each over a real primary: they write the same. */
+/** The two ways of a set (partition-service.ts, slow-path.ts), each over a real primary: they write the same. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { PartitionService } from '../../../../src/actors/ecc/partition/partition-service.js';
@@ -14,12 +14,12 @@ import type { PartitionState } from '../../../../src/replication/partition-state
 import { Primary } from '../../../../src/replication/primary.js';
 import { RecordedStore } from '../../../../src/replication/recorded-store.js';
 import { TransferPace } from '../../../../src/replication/transfer-pace.js';
-import { SipKeyHash } from '../../../../src/store/key-hash.js';
-import { STANDARD_LAYOUT } from '../../../../src/store/layout.js';
-import { PartitionStore } from '../../../../src/store/partition-store.js';
-import { Repacking } from '../../../../src/store/repacking.js';
+import { SipKeyHash } from '../../../../src/store/index/key-hash.js';
+import { STANDARD_LAYOUT } from '../../../../src/store/segments/layout.js';
+import { PartitionStore } from '../../../../src/store/segments/partition-store.js';
+import { Repacking } from '../../../../src/store/segments/repacking.js';
 import { ALWAYS, FOREVER, type KvRequest } from '../../../../src/store/requests.js';
-import { SlabPool } from '../../../../src/store/slab-pool.js';
+import { SlabPool } from '../../../../src/store/segments/slab-pool.js';
 import { type Effect, recordingPort } from '../../../replication/recording-port.js';
 import { pendingRequest } from '../../../support/callers.js';
 import { runs } from '../../../support/effort.js';

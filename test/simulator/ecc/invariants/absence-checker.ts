@@ -2,7 +2,7 @@
  * I15 and I16: nobody loses its places or its vote for being away before the leader who takes them has missed it for as long as nodes are
  * waited for. Counted by true time, from what arrives at whoever led in the term of the command.
  */
-import type { Heartbeat } from '../../../../src/cluster/heartbeat.js';
+import type { Heartbeat } from '../../../../src/cluster/leases/heartbeat.js';
 import { decodeConfChange } from '../../../../src/raft/conf-change.js';
 import type { PeerMessage } from '../../../../src/raft/messages.js';
 import type { Entry } from '../../../../src/raft/types.js';

@@ -4,9 +4,9 @@
  */
 import type { ErasureCodec, ParityShard } from '../../../../src/erasure/erasure-codec.js';
 import { setOf } from '../../../../src/erasure/erasure-code.js';
-import { primaryOf, sameMember, type Group } from '../../../../src/cluster/cluster-map.js';
-import type { SegmentLayout } from '../../../../src/store/layout.js';
-import { hashBytes } from '../../../../src/store/byte-hash.js';
+import { primaryOf, sameMember, type Group } from '../../../../src/cluster/map/cluster-map.js';
+import type { SegmentLayout } from '../../../../src/store/segments/layout.js';
+import { hashBytes } from '../../../../src/store/segments/byte-hash.js';
 import type { SegmentListing } from '../../../../src/replication/messages.js';
 import type { EccLife } from '../ecc-life.js';
 import type { Flips } from '../flips.js';

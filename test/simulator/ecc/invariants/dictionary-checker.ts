@@ -2,8 +2,8 @@
  * I21: a dictionary is dropped when nobody who could lead a partition has a value that is packed with it. Whoever is in sync could, with what its log
  * has by then.
  */
-import { sameMember } from '../../../../src/cluster/cluster-map.js';
-import { NO_DICTIONARIES, type Dictionaries } from '../../../../src/cluster/dictionaries.js';
+import { sameMember } from '../../../../src/cluster/map/cluster-map.js';
+import { NO_DICTIONARIES, type Dictionaries } from '../../../../src/cluster/dictionaries/dictionaries.js';
 import { packedWith } from '../../packed-with.js';
 import type { EccCluster } from '../ecc-cluster.js';
 import type { EccLife } from '../ecc-life.js';

@@ -2,7 +2,7 @@
  * I4: at most one node could answer reads for a partition at any instant, by true time; and a primary that is taken out of its group
  * could not answer any more.
  */
-import { primaryOf, sameMember } from '../../../../src/cluster/cluster-map.js';
+import { primaryOf, sameMember } from '../../../../src/cluster/map/cluster-map.js';
 import type { EccLife, PartitionSeen } from '../ecc-life.js';
 import { lifeOf, type EccCluster } from '../ecc-cluster.js';
 import type { MapChange } from './map-checker.js';

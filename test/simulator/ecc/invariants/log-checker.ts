@@ -3,7 +3,7 @@
  * every turn of its node, and what arrives in the turn in which it is applied.
  */
 import { crc32 } from 'node:zlib';
-import { inSyncMember, membersOf, sameMember, type GroupMember } from '../../../../src/cluster/cluster-map.js';
+import { inSyncMember, membersOf, sameMember, type GroupMember } from '../../../../src/cluster/map/cluster-map.js';
 import type { PartitionImage } from '../../../../src/replication/group-image.js';
 import type { DataMessage, LogEntry } from '../../../../src/replication/messages.js';
 import type { PartitionState } from '../../../../src/replication/partition-state.js';

@@ -4,10 +4,10 @@
  * leaves nobody out for a moment.
  */
 import { ENTRY_KIND } from '../../../../src/base/entry-kind.js';
-import { applyMapCommand } from '../../../../src/cluster/apply-map-command.js';
-import { EMPTY_MAP, sameMember, type ClusterMap, type Group } from '../../../../src/cluster/cluster-map.js';
-import { decodeMapCommand, encodeMap } from '../../../../src/cluster/map-codec.js';
-import type { MapCommand } from '../../../../src/cluster/map-commands.js';
+import { applyMapCommand } from '../../../../src/cluster/map/apply-map-command.js';
+import { EMPTY_MAP, sameMember, type ClusterMap, type Group } from '../../../../src/cluster/map/cluster-map.js';
+import { decodeMapCommand, encodeMap } from '../../../../src/cluster/map/map-codec.js';
+import type { MapCommand } from '../../../../src/cluster/map/map-commands.js';
 import type { Entry } from '../../../../src/raft/types.js';
 
 export interface MapChange {

@@ -2,11 +2,11 @@
  * Memory accounting, counted anew: what a table says of its segments is the sum over them, what the index names is what is live, and
  * the blocks of a node's pool are those of its segments and shards, so that none is lost and none is handed out twice.
  */
-import type { PartitionStore } from '../../../../src/store/partition-store.js';
-import { IndexCursor } from '../../../../src/store/hash-index.js';
-import { offsetOf, segmentOf } from '../../../../src/store/layout.js';
-import { RecordView } from '../../../../src/store/record.js';
-import { SEGMENT_OBJECT_BYTES } from '../../../../src/store/segment.js';
+import type { PartitionStore } from '../../../../src/store/segments/partition-store.js';
+import { IndexCursor } from '../../../../src/store/index/hash-index.js';
+import { offsetOf, segmentOf } from '../../../../src/store/segments/layout.js';
+import { RecordView } from '../../../../src/store/segments/record.js';
+import { SEGMENT_OBJECT_BYTES } from '../../../../src/store/segments/segment.js';
 import type { EccLife } from '../ecc-life.js';
 import type { EccCluster } from '../ecc-cluster.js';
 

@@ -3,7 +3,7 @@
  * places over the nodes. So moves come to an end. Counted anew, from the map alone.
  */
 import type { NodeId } from '../../../../src/base/ids.js';
-import { shardCountsOf, type ShardCounts } from '../../../../src/cluster/places.js';
+import { shardCountsOf, type ShardCounts } from '../../../../src/cluster/placement/shard-counts.js';
 import { zoneOfHost } from '../sim-zones.js';
 import type { MapChange } from './map-checker.js';
 

@@ -4,7 +4,7 @@
  */
 import type { ErasureCodec } from '../../../../src/erasure/erasure-codec.js';
 import type { ParityShards } from '../../../../src/replication/parity-shards.js';
-import type { SegmentLayout } from '../../../../src/store/layout.js';
+import type { SegmentLayout } from '../../../../src/store/segments/layout.js';
 import type { EccLife } from '../ecc-life.js';
 import type { EccCluster } from '../ecc-cluster.js';
 import type { Flips } from '../flips.js';

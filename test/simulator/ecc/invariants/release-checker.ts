@@ -2,7 +2,7 @@
  * I9: a primary frees the bytes of a segment that it releases, and its number, only when every member has applied the release. Sees
  * every primary after every turn of its node: a segment whose release has begun and that is gone was freed in that turn.
  */
-import { inSyncMember, membersOf, sameMember } from '../../../../src/cluster/cluster-map.js';
+import { inSyncMember, membersOf, sameMember } from '../../../../src/cluster/map/cluster-map.js';
 import { visitEntry } from '../../../../src/replication/entry-codec.js';
 import type { PartitionState } from '../../../../src/replication/partition-state.js';
 import type { EccLife, PartitionSeen } from '../ecc-life.js';

@@ -5,8 +5,8 @@
 
 import { visitEntry } from '../../../../src/replication/entry-codec.js';
 import type { PartitionState } from '../../../../src/replication/partition-state.js';
-import { hashBytes } from '../../../../src/store/byte-hash.js';
-import { type Location, offsetOf, segmentOf } from '../../../../src/store/layout.js';
+import { hashBytes } from '../../../../src/store/segments/byte-hash.js';
+import { type Location, offsetOf, segmentOf } from '../../../../src/store/segments/layout.js';
 import type { EccLife } from '../ecc-life.js';
 
 interface Placed {

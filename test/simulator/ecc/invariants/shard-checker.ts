@@ -2,9 +2,9 @@
  * Whoever gives what it has of a stripe, learners included, holds a place of the group in the epoch that it names, and its segments are what
  * their checksums say. That parity shards are is for parity-checker.ts; that nobody counts on learners, for decodability-checker.ts.
  */
-import type { Group, GroupMember } from '../../../../src/cluster/cluster-map.js';
+import type { Group, GroupMember } from '../../../../src/cluster/map/cluster-map.js';
 import type { DataMessage } from '../../../../src/replication/messages.js';
-import { hashBytes } from '../../../../src/store/byte-hash.js';
+import { hashBytes } from '../../../../src/store/segments/byte-hash.js';
 
 export interface ShardCheckerDeps {
   /** The group as it was in an epoch. */

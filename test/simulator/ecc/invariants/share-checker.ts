@@ -1,9 +1,9 @@
 /**
  * Every node that a cluster begins with has the same share: each position as often as any other (src/cluster/default-layout.ts). A place that is free goes to a
- * node that has none in the group (src/cluster/place-allotment.ts).
+ * node that has none in the group (src/cluster/placement/position-assignment.ts).
  */
-import { shardCountsOf } from '../../../../src/cluster/places.js';
-import type { ClusterMap } from '../../../../src/cluster/cluster-map.js';
+import { shardCountsOf } from '../../../../src/cluster/placement/shard-counts.js';
+import type { ClusterMap } from '../../../../src/cluster/map/cluster-map.js';
 import type { Entry } from '../../../../src/raft/types.js';
 import { mapCommandOf, type MapChange } from './map-checker.js';
 

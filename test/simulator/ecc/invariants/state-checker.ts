@@ -3,7 +3,7 @@
  * contributions. I12 is part of it: a learner that has come in sync is compared like every other member, at every index for as
  * long as anybody learns in its group.
  */
-import { hashOfPartition } from '../../../../src/store/state-hash.js';
+import { hashOfPartition } from '../../../../src/store/snapshot/state-hash.js';
 import type { PartitionState } from '../../../../src/replication/partition-state.js';
 import type { EccLife, PartitionSeen } from '../ecc-life.js';
 import type { EccCluster } from '../ecc-cluster.js';

@@ -67,7 +67,7 @@ export interface RaftMessages {
     | undefined;
   /** Encoded by src/raft/message-codec.ts, which has the format. */
   messages: Uint8Array[];
-  /** In ecc mode: heartbeats of nodes and answers to them, encoded by src/cluster/heartbeat-codec.ts. Written up to cluster version 1. */
+  /** In ecc mode: heartbeats of nodes and answers to them, encoded by src/cluster/leases/heartbeat-codec.ts. Written up to cluster version 1. */
   control: Uint8Array[];
   /** The same from cluster version 2 on. */
   controlMessages: ControlMessage[];
@@ -75,7 +75,7 @@ export interface RaftMessages {
 
 /**
  * Messages between control threads other than Raft's. A node ignores a kind that it does not know. The fields are documented in
- * src/cluster/heartbeat.ts (ecc mode) and src/cluster/discovery/directory.ts.
+ * src/cluster/leases/heartbeat.ts (ecc mode) and src/cluster/discovery/directory.ts.
  */
 export interface ControlMessage {
   kind:

@@ -1,0 +1,274 @@
+/**
+ * What the control side does in ecc mode beside Raft: sends this node's heartbeats, has a heartbeat monitor while it leads, and
+ * tells the main thread the cluster map. Owned by the control actor, from when the node has a place in the cluster.
+ */
+import { assert, assertNever } from '../../../base/assert.js';
+import { isIncarnation } from '../../../base/ids.js';
+import type { DataReport, Heartbeat, HeartbeatReply } from '../../../cluster/leases/heartbeat.js';
+import type { NodeIdentity } from '../../../cluster/membership/node-identity.js';
+import type { ReadState, SoftState } from '../../../raft/ready.js';
+import type { Entry, SnapshotMetadata } from '../../../raft/types.js';
+import { HeartbeatMonitor } from '../../heartbeat-monitor.js';
+import type { RaftStateMachine } from '../../raft-state-machine.js';
+import type { ClusterState } from '../cluster-state.js';
+import type { HeartbeatMessage } from '../control-message.js';
+import type { ControlDeps, EccOptions } from '../control-options.js';
+import type { DataLosses } from './data-losses.js';
+import type { ControlEvent } from '../events.js';
+import { HeartbeatSender } from './heartbeat-sender.js';
+import type { NodeDrains } from '../membership/node-drains.js';
+import type { ControlSender } from '../ports.js';
+
+export interface EccControlDeps extends Pick<
+  ControlDeps,
+  'log' | 'transport' | 'scheduler' | 'logger' | 'mainLiveness' | 'publishLease'
+> {
+  readonly ecc: EccOptions;
+  /** This node, with its raft id. */
+  readonly speaker: NodeIdentity;
+  readonly raft: RaftStateMachine;
+  /** Between two heartbeats of Raft's leader. */
+  readonly raftHeartbeatMs: number;
+  readonly state: ClusterState;
+  readonly isLogOverdue: () => boolean;
+  emit(event: ControlEvent): void;
+}
+
+export class EccControl {
+  private readonly deps: EccControlDeps;
+  private readonly self: ControlSender;
+  private readonly sender: HeartbeatSender;
+  /** While this node leads. */
+  private monitor: HeartbeatMonitor | undefined;
+  /** One for each time of leading. */
+  private renewals: LeaseRenewals;
+  private softState: SoftState = { leader: 0, role: 'follower' };
+  /** Of the last entry that has been applied here. */
+  private applied = { index: 0, term: 0 };
+
+  constructor(deps: EccControlDeps) {
+    this.deps = deps;
+    const { ecc, scheduler, logger, mainLiveness, log } = deps;
+    const { nodeId, incarnation, raftId } = deps.speaker;
+    assert(isIncarnation(incarnation), 'an incarnation is drawn from its range');
+    this.self = { nodeId, incarnation, raftId };
+    this.sender = new HeartbeatSender({
+      self: { nodeId, incarnation },
+      zone: ecc.zone ?? '',
+      resumes: ecc.resumes,
+      timings: ecc.timings,
+      scheduler,
+      logger,
+      mainLiveness,
+      isLogOverdue: deps.isLogOverdue,
+      latestMs: this.latestMs,
+      leader: () => this.softState.leader,
+      send: (leader, heartbeat) => this.sendHeartbeat(leader, heartbeat),
+      publishLease: (grant) => deps.publishLease(grant),
+      onLetGo: (groups) => deps.emit({ type: 'let-go', groups }),
+      onHandOver: (groups) => deps.emit({ type: 'hand-over', groups }),
+      onLeaveRefused: () => deps.emit({ type: 'leave-refused' }),
+      onUnavailableGroups: (troubles) => deps.emit({ type: 'troubles', troubles }),
+    });
+    this.renewals = this.newRenewals();
+    this.sender.start();
+    const snapshot = log.snapshot();
+    if (snapshot !== 'unavailable' && snapshot.metadata.index > 0) this.onRestored(snapshot.metadata);
+  }
+
+  stop(): void {
+    this.sender.stop();
+    this.monitor?.stop();
+  }
+
+  endHeartbeats(): void {
+    this.sender.stop();
+  }
+
+  /** Raft has had something to do: its heartbeats may be under way. */
+  onRaftDue(): void {
+    if (this.monitor === undefined) return;
+    this.monitor.onAwake();
+    this.sender.onAwake();
+  }
+
+  /** This thread was woken by time: perhaps since Raft's leader is silent. */
+  onAwake(): void {
+    if (this.monitor === undefined) this.sender.onAwake();
+  }
+
+  /** Heartbeats and answers to them go in the same messages. */
+  onRaftSends(): void {
+    if (this.monitor === undefined) this.sender.onAwake();
+    else this.renewals.onRaftSends();
+  }
+
+  onReport(report: DataReport): void {
+    this.sender.onReport(report);
+  }
+
+  /** Undefined unless this node leads. */
+  get losses(): DataLosses | undefined {
+    return this.monitor?.losses;
+  }
+
+  /** Undefined unless this node leads. */
+  get drains(): NodeDrains | undefined {
+    return this.monitor?.drains;
+  }
+
+  onControl(from: ControlSender, message: HeartbeatMessage): void {
+    switch (message.type) {
+      case 'heartbeat':
+        this.onHeartbeat(from, message.heartbeat);
+        return;
+      case 'heartbeat-reply':
+        this.sender.onReply(message.reply);
+        return;
+      default:
+        assertNever(message, 'control message');
+    }
+  }
+
+  onSoftState(state: SoftState): void {
+    const { leader } = this.softState;
+    this.softState = state;
+    if (state.role !== 'leader') this.stopLeading();
+    else if (this.monitor === undefined) this.startLeading();
+    if (state.leader !== 0 && state.leader !== leader) this.sender.onLeader();
+  }
+
+  onReadState(state: ReadState): void {
+    this.monitor?.onReadState(state);
+  }
+
+  /** All of `entries` has been applied to the cluster's state, and the main thread been told. */
+  onCommitted(entries: readonly Entry[]): void {
+    const last = entries.at(-1);
+    if (last === undefined) return;
+    this.onApplied(last.index, last.term);
+  }
+
+  /** The state is that of a snapshot. */
+  onRestored({ index, term }: SnapshotMetadata): void {
+    this.onApplied(index, term);
+  }
+
+  private onApplied(index: number, term: number): void {
+    this.applied = { index, term };
+    this.deps.emit({ type: 'map', index, map: this.deps.state.map.current });
+    this.monitor?.onApplied(index);
+  }
+
+  private onHeartbeat(from: ControlSender, heartbeat: Heartbeat): void {
+    const isOwn = heartbeat.nodeId === from.nodeId && heartbeat.incarnation === from.incarnation;
+    const member = this.deps.state.members.byRaftId(from.raftId);
+    if (!isOwn || member?.nodeId !== from.nodeId) return;
+    const reply = this.monitor?.onHeartbeat(heartbeat);
+    if (reply === undefined) return;
+    if (from.raftId === this.self.raftId) this.sender.onReply(reply);
+    else this.renewals.answer(from.raftId, reply);
+  }
+
+  private sendHeartbeat(leader: number, heartbeat: Heartbeat): void {
+    if (leader === this.self.raftId) this.onHeartbeat(this.self, heartbeat);
+    else this.deps.transport.sendControl(leader, { type: 'heartbeat', heartbeat });
+  }
+
+  private startLeading(): void {
+    const { ecc, raft, state, scheduler, logger } = this.deps;
+    const { term } = raft.status().hardState;
+    this.monitor = new HeartbeatMonitor({
+      ecc,
+      incarnation: this.self.incarnation,
+      term,
+      raft,
+      scheduler,
+      latestMs: this.latestMs,
+      logger,
+      map: () => state.map.current,
+      dictionaries: () => state.dictionaries.current,
+      members: () => state.members.list.map(({ nodeId }) => nodeId),
+      clusterVersion: () => state.members.version,
+      isCaughtUp: () => {
+        const { index } = this.applied;
+        const isFounded = state.members.clusterId !== undefined;
+        return isFounded && this.applied.term === term && index === raft.status().hardState.commit;
+      },
+    });
+    this.renewals = this.newRenewals();
+    this.monitor.start();
+  }
+
+  /** After which what goes along with Raft's heartbeats goes by itself. */
+  private get latestMs(): number {
+    const { ecc, raftHeartbeatMs } = this.deps;
+    const { heartbeatMs } = ecc.timings;
+    return raftHeartbeatMs <= heartbeatMs ? Infinity : 1.125 * heartbeatMs;
+  }
+
+  private newRenewals(): LeaseRenewals {
+    const { ecc, raftHeartbeatMs, scheduler, transport } = this.deps;
+    return new LeaseRenewals({
+      heartbeatMs: ecc.timings.heartbeatMs,
+      raftHeartbeatMs,
+      nowMs: () => scheduler.nowMs(),
+      send: (to, reply) => transport.sendControl(to, { type: 'heartbeat-reply', reply }),
+    });
+  }
+
+  private stopLeading(): void {
+    this.monitor?.stop();
+    this.monitor = undefined;
+  }
+}
+
+interface LeaseRenewalsDeps {
+  /** Between two heartbeats of a node. */
+  readonly heartbeatMs: number;
+  /** Between two messages of Raft to everybody; with more than `heartbeatMs` nothing waits. */
+  readonly raftHeartbeatMs: number;
+  readonly nowMs: () => number;
+  send(raftId: number, reply: HeartbeatReply): void;
+}
+
+/** Heartbeats that a node may have left out, and still be given its answers later. */
+const REGULAR = 2;
+
+/**
+ * Answers to heartbeats that only go on with a lease wait for the next message of Raft to the same node: one message wakes it, in place of two.
+ * Whatever is new in an answer, and a node that was silent, are told at once.
+ *
+ * A lease counts from the sending of its heartbeat, so an answer that waits makes it no longer, only later known.
+ */
+export class LeaseRenewals {
+  private readonly deps: LeaseRenewalsDeps;
+  /** By raft id: what the node has been answered, without the number of its heartbeat. */
+  private readonly reported = new Map<number, { readonly text: string; readonly atMs: number }>();
+  private readonly waiting = new Map<number, HeartbeatReply>();
+
+  constructor(deps: LeaseRenewalsDeps) {
+    this.deps = deps;
+  }
+
+  answer(raftId: number, reply: HeartbeatReply): void {
+    const { heartbeatMs, raftHeartbeatMs } = this.deps;
+    const nowMs = this.deps.nowMs();
+    const before = this.reported.get(raftId);
+    const text = JSON.stringify({ ...reply, sequence: 0 });
+    this.reported.set(raftId, { text, atMs: nowMs });
+    const isRegular = before !== undefined && nowMs - before.atMs <= REGULAR * heartbeatMs;
+    const mayWait = reply.leaseMs > 0 && isRegular && before.text === text && raftHeartbeatMs <= heartbeatMs;
+    if (mayWait) this.waiting.set(raftId, reply);
+    else {
+      this.waiting.delete(raftId);
+      this.deps.send(raftId, reply);
+    }
+  }
+
+  /** Raft has something to tell the others. */
+  onRaftSends(): void {
+    for (const [raftId, reply] of this.waiting) this.deps.send(raftId, reply);
+    this.waiting.clear();
+  }
+}

@@ -1,0 +1,132 @@
+/**
+ * Tells the Raft leader in regular intervals that this node lives, and what its main thread reports, and publishes the leases
+ * that come back (docs/replication.md). Runs on every node, the leader included.
+ *
+ * A lease counts from when its heartbeat was sent. When the main thread hangs, nothing is sent: the lease runs out, and the
+ * leader takes this node out of its groups.
+ */
+import type { Logger } from '../../../base/log.js';
+import type { EccTimings } from '../../../cluster/leases/ecc-timings.js';
+import {
+  EMPTY_REPORT,
+  sameRequests,
+  type DataReport,
+  type GroupEpoch,
+  type UnavailableGroup,
+  type Heartbeat,
+  type HeartbeatReply,
+} from '../../../cluster/leases/heartbeat.js';
+import type { GroupMember } from '../../../cluster/map/cluster-map.js';
+import { LeaseHolder, type LeaseGrant } from '../../../cluster/leases/lease-holder.js';
+import type { Scheduler } from '../../runtime/scheduler.js';
+import { CompanionTimer } from '../companion-timer.js';
+import { MainWatchdog } from '../main-watchdog.js';
+
+export interface HeartbeatSenderDeps {
+  readonly self: GroupMember;
+  readonly zone: string;
+  /** Until the first report. */
+  readonly resumes?: DataReport['resumes'] | undefined;
+  readonly timings: EccTimings;
+  /** From one heartbeat to the next if nothing else wakes this thread. */
+  readonly latestMs: number;
+  readonly scheduler: Scheduler;
+  readonly logger: Logger;
+  /** See ControlDeps. */
+  readonly mainLiveness: () => number;
+  /** No heartbeats are sent while a write to the Raft log is overdue (I38). */
+  readonly isLogOverdue: () => boolean;
+  /** Raft id, 0 while none is known. */
+  readonly leader: () => number;
+  /** May get lost. */
+  send(leader: number, heartbeat: Heartbeat): void;
+  publishLease(grant: LeaseGrant): void;
+  onLetGo(groups: readonly GroupEpoch[]): void;
+  onHandOver(groups: readonly GroupEpoch[]): void;
+  onLeaveRefused(): void;
+  /** The leader's word on groups of which too few members are up has changed. */
+  onUnavailableGroups(troubles: readonly UnavailableGroup[]): void;
+}
+
+export class HeartbeatSender {
+  private readonly deps: HeartbeatSenderDeps;
+  private readonly leases: LeaseHolder;
+  private readonly mainWatchdog: MainWatchdog;
+  private report: DataReport;
+  private isStopped = false;
+  /** A life may be put in the place of another only when the journal names it. The main thread reports nothing before (I31). */
+  private waitsForJournal: boolean;
+  private reportedUnavailableGroups = '[]';
+  private answeredIn = 0;
+  private readonly timer: CompanionTimer;
+
+  constructor(deps: HeartbeatSenderDeps) {
+    this.deps = deps;
+    this.report = { ...EMPTY_REPORT, resumes: deps.resumes ?? [] };
+    this.waitsForJournal = this.report.resumes.some(({ isJournaled }) => isJournaled);
+    this.leases = new LeaseHolder(deps.self.incarnation);
+    const { mainLiveness, timings, latestMs, logger, scheduler } = deps;
+    this.timer = new CompanionTimer(scheduler, { periodMs: timings.heartbeatMs, latestMs }, () => this.beat());
+    this.mainWatchdog = new MainWatchdog(mainLiveness, timings.leaseMs, (hangs) => {
+      if (hangs)
+        logger.error({ leaseMs: timings.leaseMs }, 'the main thread hangs: no heartbeats, so the lease runs out');
+      else logger.info({}, 'the main thread runs again: heartbeats go on');
+    });
+  }
+
+  start(): void {
+    this.timer.start();
+  }
+
+  /** This thread is awake, and will soon have something to tell the leader anyway. */
+  onAwake(): void {
+    this.timer.onAwake();
+  }
+
+  stop(): void {
+    this.isStopped = true;
+    this.timer.stop();
+  }
+
+  /** What the main thread has to say from now on. What others wait for is told at once. */
+  onReport(report: DataReport): void {
+    const isNew = this.waitsForJournal || !sameRequests(report, this.report);
+    this.waitsForJournal = false;
+    // Who is about to stop hands one group over after the other: the change of the map is its turn for the next.
+    const isNextTurn = report.leaving && report.mapIndex > this.report.mapIndex;
+    this.report = report;
+    if (isNew || isNextTurn) this.beat();
+  }
+
+  /** There is another leader, who knows nothing of this node. */
+  onLeader(): void {
+    this.beat();
+  }
+
+  onReply(reply: HeartbeatReply): void {
+    const grant = this.leases.onReply(reply);
+    if (grant !== undefined) this.deps.publishLease(grant);
+    if (reply.letGo.length > 0) this.deps.onLetGo(reply.letGo);
+    if (reply.handOver.length > 0) this.deps.onHandOver(reply.handOver);
+    if (reply.leaveRefused) this.deps.onLeaveRefused();
+    if (reply.incarnation === this.deps.self.incarnation && reply.term > this.answeredIn) {
+      this.answeredIn = reply.term;
+      // The leader waits for the proof that this is the life of the node that lasts.
+      if (reply.leaseMs === 0) this.beat();
+    }
+    const troubles = JSON.stringify(reply.troubles);
+    if (troubles === this.reportedUnavailableGroups) return;
+    this.reportedUnavailableGroups = troubles;
+    this.deps.onUnavailableGroups(reply.troubles);
+  }
+
+  private beat(): void {
+    const { scheduler, self, zone } = this.deps;
+    const leader = this.deps.leader();
+    const nowMs = scheduler.nowMs();
+    if (this.isStopped || this.waitsForJournal) return;
+    if (this.mainWatchdog.hangs(nowMs) || this.deps.isLogOverdue() || leader === 0) return;
+    const sequence = this.leases.begin(nowMs);
+    this.deps.send(leader, { ...this.report, ...self, zone, sequence, answeredIn: this.answeredIn });
+  }
+}

@@ -1,0 +1,146 @@
+/**
+ * Finds the place of a node with an empty data folder: asks all first members who they are, round after round, until
+ * cluster/membership/admission.ts has a decision, and carries that out.
+ */
+import { assertNever } from '../../../base/assert.js';
+import { DcacheError, UnsafeAddress } from '../../../base/errors.js';
+import { isClusterId } from '../../../base/ids.js';
+import type { Prng } from '../../../base/prng.js';
+import { decideAdmission, type Admission, type PeerAnswer } from '../../../cluster/membership/admission.js';
+import type { Founder, NodeIdentity } from '../../../cluster/membership/node-identity.js';
+import type { Scheduler } from '../../runtime/scheduler.js';
+import type { Enrollment } from './cluster-identity.js';
+import type { PeerTransport } from '../ports.js';
+
+const ROUND_MS = 250;
+const HELLO_TIMEOUT_MS = 1_000;
+const JOIN_TIMEOUT_MS = 15_000;
+
+export interface FoundingDeps {
+  readonly speaker: () => NodeIdentity;
+  readonly founders: readonly Founder[];
+  /** Whether it is to take the place of the node of its name though that one was at another address. */
+  readonly replaces: boolean;
+  readonly transport: PeerTransport;
+  readonly scheduler: Scheduler;
+  /** Spreads the rounds of several nodes. */
+  readonly prng: Prng;
+  onPlace(place: Enrollment): void;
+  /** Called after each round that did not end the search; undefined when nothing but waiting is to be done. */
+  onProgress(obstacle: string | undefined): void;
+  /** A defect; the search has ended. */
+  onFailure(error: unknown): void;
+}
+
+export class Founding {
+  private readonly deps: FoundingDeps;
+  /** Names of the first members that answered in the last round, this node included. */
+  present: readonly string[];
+  joining = false;
+  /** Why there is no connection to a first member that is there; of the last round, and of the one before. */
+  private unsafe: readonly (string | undefined)[] = [];
+  private stopped = false;
+
+  constructor(deps: FoundingDeps) {
+    this.deps = deps;
+    this.present = [deps.speaker().nodeId];
+  }
+
+  start(): void {
+    this.round().catch((error: unknown) => this.deps.onFailure(error));
+  }
+
+  stop(): void {
+    this.stopped = true;
+  }
+
+  /** What others answer, or that they do not, is an obstacle, told, and tried again. Rejects only for a defect. */
+  private async round(): Promise<void> {
+    let outcome: Enrollment | string | undefined;
+    try {
+      outcome = await this.decideAndAsk(await this.askAll());
+    } catch (error) {
+      if (!(error instanceof DcacheError)) throw error;
+      outcome = error.message;
+    }
+    if (this.stopped) return;
+    if (typeof outcome === 'object') {
+      this.stopped = true;
+      this.deps.onPlace(outcome);
+      return;
+    }
+    // One that starts or stops may end a connection as well, but not twice.
+    const isUnsafe = this.unsafe.every((message) => message !== undefined);
+    this.deps.onProgress(outcome ?? (isUnsafe ? this.unsafe[0] : undefined));
+    this.deps.scheduler.after(this.deps.prng.between(ROUND_MS, 2 * ROUND_MS), () => {
+      if (!this.stopped) this.start();
+    });
+  }
+
+  private async askAll(): Promise<readonly PeerAnswer[]> {
+    const self = this.deps.speaker();
+    const others = this.deps.founders.filter(({ nodeId }) => nodeId !== self.nodeId);
+    const unsafe: string[] = [];
+    const answers = await Promise.all(
+      others.map(async ({ controlAddress }, place): Promise<PeerAnswer | DcacheError | undefined> => {
+        try {
+          return {
+            address: controlAddress,
+            speaker: await this.deps.transport.hello(controlAddress, HELLO_TIMEOUT_MS),
+          };
+        } catch (error) {
+          if (!(error instanceof DcacheError)) throw error;
+          if (error instanceof UnsafeAddress) unsafe[place] = error.message;
+          return error.code === 'UNREACHABLE' || error.code === 'DEADLINE_EXCEEDED' ? undefined : error;
+        }
+      }),
+    );
+    this.unsafe = [Object.values(unsafe)[0], this.unsafe[0]];
+    const refusal = answers.find((answer) => answer instanceof DcacheError);
+    if (refusal !== undefined) throw refusal;
+    return answers.filter((answer): answer is PeerAnswer => answer !== undefined && 'speaker' in answer);
+  }
+
+  /** The place, if there is one, or the obstacle, if there is one. */
+  private async decideAndAsk(answers: readonly PeerAnswer[]): Promise<Enrollment | string | undefined> {
+    if (this.stopped) return undefined;
+    const self = this.deps.speaker();
+    this.present = [self.nodeId, ...answers.map(({ speaker }) => speaker.nodeId)];
+    const admission: Admission = decideAdmission(self, this.deps.founders, answers);
+    this.joining = admission.type === 'join';
+    switch (admission.type) {
+      case 'found':
+        return {
+          type: 'found',
+          raftId: admission.raftId,
+          founders: this.deps.founders.map((_, place) => place + 1),
+        };
+      case 'join':
+        return this.join(admission.via);
+      case 'wait':
+        return undefined;
+      case 'refused':
+        return admission.refusal.message;
+      default:
+        return assertNever(admission, 'admission');
+    }
+  }
+
+  /** Follows the nodes' word about who leads, at most once around. */
+  private async join(via: readonly string[]): Promise<Enrollment | string> {
+    const toAsk = [...via];
+    const asked = new Set<string>();
+    for (let address = toAsk.shift(); address !== undefined && !this.stopped; address = toAsk.shift()) {
+      if (asked.has(address)) continue;
+      asked.add(address);
+      const answer = await this.deps.transport.join(address, this.deps.replaces, JOIN_TIMEOUT_MS);
+      if (answer.type === 'ask-leader') {
+        if (answer.controlAddress !== undefined) toAsk.unshift(answer.controlAddress);
+        continue;
+      }
+      if (!isClusterId(answer.clusterId)) return `${address} answered with a malformed cluster id`;
+      return { type: 'joined', raftId: answer.raftId, founders: answer.founders, clusterId: answer.clusterId };
+    }
+    return 'the cluster has no leader, so it cannot admit a node with an empty data folder. If this one ran before, start it with its old --data-dir';
+  }
+}

@@ -1,0 +1,112 @@
+/**
+ * Whom this node listens to. Beside what two speakers can tell of each other (cluster/membership/node-identity.ts) it knows who was removed
+ * from the cluster, and who has taken part in founding it.
+ *
+ * A founder that does not know its cluster yet listens to members of a cluster only if it has found them itself (known-peers.ts).
+ *
+ * Who has taken part in founding closes the moment before there is a cluster id: a founder that votes and then loses its disk would find nobody
+ * who belongs to a cluster, found again under the same raft id, and vote a second time in the same term. Those who have heard of
+ * it in this life turn it away until the cluster is founded, and then it joins under a new raft id.
+ */
+import { DcacheError } from '../../../base/errors.js';
+import { LIMITS } from '../../../base/limits.js';
+import {
+  type Founder,
+  refusePeer,
+  sortedFounders,
+  type NodeIdentity,
+} from '../../../cluster/membership/node-identity.js';
+import type { KnownPeers } from './known-peers.js';
+import type { MemberTable } from './member-table.js';
+import type { PeerAddress } from '../ports.js';
+
+export class PeerGate {
+  private readonly members: MemberTable;
+  private readonly knownPeers: Pick<KnownPeers, 'includes'>;
+  /** Node ids that have spoken as founders. */
+  private readonly founding = new Set<string>();
+
+  constructor(members: MemberTable, knownPeers: Pick<KnownPeers, 'includes'>) {
+    this.members = members;
+    this.knownPeers = knownPeers;
+  }
+
+  /** Throws the DcacheError that `other` is to be told when it is not listened to. */
+  admit(self: NodeIdentity, other: NodeIdentity): void {
+    const refusal = refusePeer(self, other);
+    if (refusal !== undefined) throw new DcacheError(refusal.code, refusal.message);
+    if (this.members.wasRemoved(other.raftId)) {
+      throw new DcacheError(
+        'NOT_A_MEMBER',
+        `${other.nodeId} was removed from the cluster; stop it, and remove its data folder before it joins again`,
+      );
+    }
+    if (self.clusterId !== '') {
+      this.founding.clear();
+      return;
+    }
+    const isStranger = other.clusterId !== '' && !this.knownPeers.includes(other);
+    if (isStranger && self.raftId === 0) return; // it may ask, and is told that nobody has a place here
+    if (isStranger) {
+      throw new DcacheError(
+        'UNREACHABLE',
+        `${self.nodeId} is founding a cluster, and does not know ${other.nodeId} of cluster ${other.clusterId} as one of its founders`,
+      );
+    }
+    if (other.raftId !== 0) {
+      if (this.founding.size < LIMITS.maxNodes) this.founding.add(other.nodeId);
+    } else if (this.founding.has(other.nodeId)) {
+      throw new DcacheError(
+        'NO_LEADER',
+        `${other.nodeId} has taken part in founding this cluster and has lost its disk since; it joins when the cluster is founded`,
+      );
+    }
+  }
+}
+
+/**
+ * Whom this node has to reach, and where: the members, before the first entry is applied the founders (everybody has the raft
+ * id of its place then), and members that have introduced themselves but joined after what this node has applied. Such a
+ * one may lead, and must be answered before this node can catch up. Where a member says that it is counts more than where the log
+ * has it, which it may have left.
+ */
+export class PeerBook {
+  private readonly founders: readonly PeerAddress[];
+  private readonly members: MemberTable;
+  private readonly introduced = new Map<number, PeerAddress>();
+
+  constructor(founders: readonly Founder[], members: MemberTable) {
+    this.members = members;
+    this.founders = sortedFounders(founders).map((founder, place) => ({ raftId: place + 1, ...founder }));
+  }
+
+  /** A peer of this cluster has introduced itself. True when `peersOf` has changed by that. */
+  onPeerIdentity({ raftId, clusterId, nodeId, controlAddress }: NodeIdentity): boolean {
+    if (raftId === 0 || clusterId === '') return false;
+    const listed = this.members.byRaftId(raftId);
+    if (listed !== undefined && listed.nodeId !== nodeId) return false;
+    const known = this.introduced.get(raftId) ?? listed;
+    if (known?.controlAddress === controlAddress) return false;
+    // What a speaker says of itself is not proven; a crowd of strangers must not fill the memory.
+    if (!this.introduced.has(raftId) && this.introduced.size >= LIMITS.maxNodes) return false;
+    this.introduced.set(raftId, { raftId, nodeId, controlAddress });
+    return true;
+  }
+
+  /** Whether this node was started with other addresses than those where it looks for the others. */
+  get hasOtherAddresses(): boolean {
+    const known = new Set(this.peersOf(0).map(({ controlAddress }) => controlAddress));
+    return this.founders.some(({ controlAddress }) => !known.has(controlAddress));
+  }
+
+  peersOf(ownRaftId: number): PeerAddress[] {
+    for (const [raftId, introduced] of this.introduced) {
+      const isListed = this.members.byRaftId(raftId)?.controlAddress === introduced.controlAddress;
+      if (isListed || this.members.wasRemoved(raftId)) this.introduced.delete(raftId);
+    }
+    const known = this.members.list.length > 0 ? this.members.list : this.founders;
+    const peers = new Map([...known, ...this.introduced.values()].map((peer) => [peer.raftId, peer]));
+    peers.delete(ownRaftId);
+    return [...peers.values()];
+  }
+}

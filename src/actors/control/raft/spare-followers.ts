@@ -1,0 +1,129 @@
+/**
+ * Followers that no quorum needs at the moment. A leader that is asked one thing after the other would wake all followers for each, have each flush its
+ * disk, and be woken by each answer. So all are sent one entry or question; those who answer first and make a quorum go on getting everything at once, and
+ * the others get what comes in the next few milliseconds as one message. Then all are asked again.
+ *
+ * Invariant: a follower is sent nothing that the core has not said, and all of it within SPELL_MS: Appends that follow one another as one, of heartbeats
+ * the newest. Raft allows for messages that are late or lost, so this decides nothing. When a quick follower fails, requests wait for the end of one spell.
+ */
+import { payloadBytes } from '../../../raft/entry-size.js';
+import type { AppendMessage, PeerMessage } from '../../../raft/messages.js';
+import { type Quorum, quorumVote } from '../../../raft/quorum.js';
+import type { Scheduler } from '../../runtime/scheduler.js';
+
+export const SPELL_MS = 10;
+/** With so much, a message is worth its cost. */
+const MOST_HELD_BYTES = 64 * 1024;
+
+export interface SpareFollowersDeps {
+  readonly scheduler: Scheduler;
+  readonly quorum: () => Quorum;
+  readonly send: (messages: readonly PeerMessage[]) => void;
+}
+
+interface Held {
+  append: AppendMessage | undefined;
+  heartbeat: PeerMessage | undefined;
+  bytes: number;
+}
+
+export class SpareFollowers {
+  private readonly deps: SpareFollowersDeps;
+  /** By raft id, of those that are spared. */
+  private readonly held = new Map<number, Held>();
+  /** During a spell. */
+  private cancelTimer: (() => void) | undefined;
+  /** The newest entry and question that were sent. */
+  private readonly sent = { term: 0, index: 0, readCounter: 0 };
+  /** The same when the last spell ended: answers to what is older say nothing of who is quick. */
+  private before = { ...this.sent };
+  private readonly quick = new Set<number>();
+
+  constructor(deps: SpareFollowersDeps) {
+    this.deps = deps;
+  }
+
+  /** What is to be sent now, when `messages` are to be sent. */
+  take(messages: readonly PeerMessage[]): readonly PeerMessage[] {
+    const now: PeerMessage[] = [];
+    for (const message of messages) {
+      this.note(message);
+      const held = this.held.get(message.to);
+      if (held !== undefined) {
+        if (hold(held, message)) continue;
+        // Somebody waits there for the answer to a read, or something is out of the ordinary.
+        this.held.delete(message.to);
+        now.push(...messagesOf(held));
+      }
+      now.push(message);
+    }
+    return now;
+  }
+
+  /** The core has taken this message of a peer. */
+  onHeard(message: PeerMessage): void {
+    if (this.cancelTimer !== undefined || !this.isFresh(message)) return;
+    const { quick, deps } = this;
+    const quorum = deps.quorum();
+    quick.add(message.to).add(message.from);
+    if (quorumVote(quorum, (id) => quick.has(id)) !== 'won') return;
+    for (const id of quorum.voters) {
+      if (!quick.has(id)) this.held.set(id, { append: undefined, heartbeat: undefined, bytes: 0 });
+    }
+    this.cancelTimer = deps.scheduler.after(SPELL_MS, () => this.endSpell());
+  }
+
+  stop(): void {
+    this.cancelTimer?.();
+    this.held.clear();
+  }
+
+  private note(message: PeerMessage): void {
+    if (message.type !== 'append' && message.type !== 'heartbeat') return;
+    const { sent } = this;
+    if (message.term > sent.term) {
+      sent.term = message.term;
+      sent.index = this.before.index = 0;
+    }
+    if (message.type === 'append') sent.index = Math.max(sent.index, message.prevIndex + message.entries.length);
+    else sent.readCounter = Math.max(sent.readCounter, message.readCounter);
+  }
+
+  private isFresh(message: PeerMessage): boolean {
+    if (message.type === 'append-response') return !message.rejected && message.index > this.before.index;
+    return message.type === 'heartbeat-response' && message.readCounter > this.before.readCounter;
+  }
+
+  private endSpell(): void {
+    const messages = [...this.held.values()].flatMap(messagesOf);
+    this.cancelTimer = undefined;
+    this.held.clear();
+    this.quick.clear();
+    this.before = { ...this.sent };
+    if (messages.length > 0) this.deps.send(messages);
+  }
+}
+
+/** False: it cannot wait, or not with what does. */
+function hold(held: Held, message: PeerMessage): boolean {
+  if (message.type === 'heartbeat') {
+    held.heartbeat = message;
+    return true;
+  }
+  if (message.type !== 'append') return false;
+  held.bytes += payloadBytes(message.entries);
+  const { append } = held;
+  if (held.bytes > MOST_HELD_BYTES || (append !== undefined && !follows(message, append))) return false;
+  const { type, to, from, term, prevIndex, prevTerm } = append ?? message;
+  const entries = append?.entries.concat(message.entries) ?? message.entries;
+  held.append = { type, to, from, term, prevIndex, prevTerm, entries, commit: message.commit };
+  return true;
+}
+
+function follows(later: AppendMessage, earlier: AppendMessage): boolean {
+  return later.term === earlier.term && later.prevIndex === earlier.prevIndex + earlier.entries.length;
+}
+
+function messagesOf({ append, heartbeat }: Held): PeerMessage[] {
+  return [append, heartbeat].filter((message) => message !== undefined);
+}

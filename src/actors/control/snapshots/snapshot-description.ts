@@ -1,0 +1,74 @@
+/**
+ * What Raft carries of a snapshot (`Snapshot.data`): the list of nodes, the cluster map, the users and the dictionaries at its index, and the file that
+ * holds the rest of the state.
+ *
+ *   description := format(1 byte) name bytes checksum members map users dictionaries      (all but numbers with their length before them)
+ *
+ * Still read: format 3 had no dictionaries, format 2 no users, format 1 no map either. Formats 2 and 3 are written as long as they can say all there
+ * is, since earlier releases read them.
+ */
+import { ByteReader, MalformedBytes } from '../../../base/byte-reader.js';
+import { ByteWriter } from '../../../base/byte-writer.js';
+import { EMPTY_MAP, type ClusterMap } from '../../../cluster/map/cluster-map.js';
+import { NO_DICTIONARIES, type Dictionaries } from '../../../cluster/dictionaries/dictionaries.js';
+import { decodeDictionaries, encodeDictionaries } from '../../../cluster/dictionaries/dictionary-codec.js';
+import { decodeMap, encodeMap } from '../../../cluster/map/map-codec.js';
+import { decodeMembers, encodeMembers } from '../../../cluster/membership/member-codec.js';
+import type { Members } from '../../../cluster/membership/members.js';
+import { decodeUsers, encodeUsers } from '../../../cluster/users/user-codec.js';
+import { NO_USERS, type Users } from '../../../cluster/users/users.js';
+import { indexOfSnapshot, type SnapshotFile } from '../../data/snapshot-files.js';
+
+const FORMAT = 4;
+const FORMAT_WITHOUT_DICTIONARIES = 3;
+const FORMAT_WITHOUT_USERS = 2;
+const FORMAT_WITHOUT_MAP = 1;
+
+export interface SnapshotDescription {
+  readonly file: SnapshotFile;
+  readonly members: Members;
+  /** Empty in raft mode. */
+  readonly map: ClusterMap;
+  readonly users: Users;
+  readonly dictionaries: Dictionaries;
+}
+
+function formatFor({ users, dictionaries }: SnapshotDescription): number {
+  if (dictionaries !== NO_DICTIONARIES) return FORMAT;
+  return users.length === 0 ? FORMAT_WITHOUT_USERS : FORMAT_WITHOUT_DICTIONARIES;
+}
+
+export function encodeDescription(description: SnapshotDescription): Uint8Array<ArrayBuffer> {
+  const { file, members, map, users, dictionaries } = description;
+  const format = formatFor(description);
+  const writer = new ByteWriter()
+    .uint8(format)
+    .lengthAndBytes(new TextEncoder().encode(file.name))
+    .varint(file.bytes)
+    .varint(file.checksum)
+    .lengthAndBytes(encodeMembers(members))
+    .lengthAndBytes(encodeMap(map));
+  if (format > FORMAT_WITHOUT_USERS) writer.lengthAndBytes(encodeUsers(users));
+  if (format > FORMAT_WITHOUT_DICTIONARIES) writer.lengthAndBytes(encodeDictionaries(dictionaries));
+  return writer.finish();
+}
+
+/** Throws MalformedBytes. */
+export function decodeDescription(data: Uint8Array): SnapshotDescription {
+  const reader = new ByteReader(data);
+  const format = reader.uint8();
+  if (format < FORMAT_WITHOUT_MAP || format > FORMAT)
+    throw new MalformedBytes(`snapshot description of format ${format}, this version reads 1 to ${FORMAT}`);
+  const name = new TextDecoder().decode(reader.lengthAndBytes());
+  // It comes over the network and names a file: nothing but what snapshotName makes.
+  if (indexOfSnapshot(name) === undefined) throw new MalformedBytes('not the name of a snapshot');
+  const bytes = reader.varint();
+  const checksum = reader.varint();
+  const members = decodeMembers(reader.lengthAndBytes());
+  const map = format === FORMAT_WITHOUT_MAP ? EMPTY_MAP : decodeMap(reader.lengthAndBytes());
+  const users = format <= FORMAT_WITHOUT_USERS ? NO_USERS : decodeUsers(reader.lengthAndBytes());
+  const dictionaries =
+    format <= FORMAT_WITHOUT_DICTIONARIES ? NO_DICTIONARIES : decodeDictionaries(reader.lengthAndBytes());
+  reader.end();
+  return { file: { name, bytes, checksum }, members, map, users, dictionaries };
+}

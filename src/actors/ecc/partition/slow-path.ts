@@ -1,0 +1,227 @@
+/**
+ * Decides any request for a partition that this node leads; partition-service.ts keeps the ordinary ones for itself. What cannot be decided now waits and
+ * begins again from its look-up: while the primary does not serve, while it takes no writes, while memory is made free, while segments are rebuilt.
+ */
+import { MalformedBytes } from '../../../base/byte-reader.js';
+import { DcacheError } from '../../../base/errors.js';
+import { isWrite, type KeyWrite, type KvReply } from '../../../store/requests.js';
+import type { ScanRequest } from '../../../store/scan/scan-page.js';
+import { isScripted } from '../../../store/scripts.js';
+import type { WriteCost } from '../../../store/write-cost.js';
+import type { PendingRequest } from '../../data/pending-request.js';
+import { PIECE_SIZES } from '../../data/piece-sizes.js';
+import { Admission } from './admission.js';
+import { CollectionChecks } from './collection-checks.js';
+import { LargeWrites } from './large-writes.js';
+import { OldValues } from './old-values.js';
+import { PartitionFlush } from './partition-flush.js';
+import type { PartitionServiceDeps, Serving } from './partition-deps.js';
+import { PartitionScripts } from './partition-scripts.js';
+import { PartitionMaintenance } from './partition-maintenance.js';
+import type { KeyedRequest } from './decisions.js';
+
+export class SlowPath {
+  /** What is done that no request asks for. */
+  readonly upkeep: PartitionMaintenance;
+  readonly flushes: PartitionFlush;
+  private readonly deps: PartitionServiceDeps;
+  private readonly service: Serving;
+  private readonly admission: Admission;
+  private readonly uploads: LargeWrites;
+  private readonly scripts: PartitionScripts;
+  private readonly checks: CollectionChecks;
+  private readonly oldValues: OldValues;
+  /** Numbers of segments that were rebuilt for a request. */
+  private readonly fetched = new WeakMap<PendingRequest, readonly number[]>();
+
+  constructor(deps: PartitionServiceDeps, service: Serving) {
+    const { position, primary, repacking, decisions, rebuilder, scheduler, logger, clock, largestWriteBytes } = deps;
+    this.deps = deps;
+    this.service = service;
+    this.flushes = new PartitionFlush(deps, service);
+    this.scripts = new PartitionScripts(deps, service, this);
+    const attemptLater = (pending: PendingRequest): void => scheduler.nextIteration(() => this.attempt(pending));
+    const sizes = deps.pieceSizes ?? PIECE_SIZES;
+    this.checks = new CollectionChecks(primary, attemptLater);
+    this.oldValues = new OldValues(primary, sizes, attemptLater);
+    this.uploads = new LargeWrites({
+      ...{ primary, decisions, scheduler, clock },
+      sizes,
+      change: (work) => service.change(work),
+      goOn: (pending) => this.attempt(pending),
+    });
+    this.upkeep = new PartitionMaintenance({
+      ...{ position, primary, repacking, rebuilder, scheduler, logger, clock },
+      packValue: (key, value) => deps.packValue(key, value),
+      onMemoryFreed: (movedBytes, evictions) => deps.onMemoryFreed(movedBytes, evictions),
+      hasEnded: () => service.hasEnded,
+      isDraining: () => service.isDraining,
+      change: (work) => service.change(work),
+      onChanged: () => deps.onChanged(),
+    });
+    this.admission = new Admission({
+      primary,
+      largestWriteBytes,
+      onRefused: () => deps.onRefused(),
+      onWaiting: () => deps.onChanged(),
+    });
+  }
+
+  execute(pending: PendingRequest): void {
+    if (pending.request.type === 'flush') this.flushes.flush(pending);
+    else this.attempt(pending);
+  }
+
+  /** Lets go of what is kept for requests that are settled. */
+  forgetSettled(): void {
+    if (this.upkeep.mayChange) this.uploads.dropSettled();
+  }
+
+  end(): void {
+    this.uploads.end();
+    this.scripts.end();
+  }
+
+  attempt(pending: PendingRequest, hasFetched = false): void {
+    const { primary, decisions, clock } = this.deps;
+    if (pending.settled) return;
+    if (this.service.hasEnded) return this.deps.giveBack(pending);
+    const request = this.scripts.withKeysNeeded(pending);
+    // What has expired is removed before a scan.
+    const mayChange = isWrite(request) || request.type === 'scan';
+    // A new primary serves no reads either before it has committed what it inherited.
+    const needsDisk = isWrite(request) || !primary.serving;
+    const refusal = needsDisk && !this.service.isDraining ? this.deps.diskTrouble?.() : undefined;
+    if (refusal !== undefined) return pending.failed(refusal);
+    const isHeldUp =
+      isWrite(request) && (primary.isFull || this.deps.shortage() !== undefined || this.deps.isDiskStuck?.() === true);
+    if (!primary.serving || isHeldUp || (mayChange && this.service.isDraining)) return this.waitToAttempt(pending);
+    switch (request.type) {
+      case 'scan':
+        return this.scan(pending, request, hasFetched);
+      case 'count':
+        return this.service.respond(pending, decisions.read(request, clock.timeMs()), primary.lastIndex, false);
+      case 'flush':
+        return this.flushes.flush(pending);
+      default:
+        return this.decide(pending, request);
+    }
+  }
+
+  private decide(pending: PendingRequest, request: KeyedRequest): void {
+    const { primary, decisions, clock } = this.deps;
+    primary.store.cap.knowsCollections ||= this.deps.knowsCollections();
+    const check = this.checks.of(pending, request);
+    if (check === 'under way') return;
+    const needed = decisions.segmentsNeeded(request, check !== 'none');
+    if (needed.length > 0) {
+      // Those of before are held on to: with a large value's key at hand, its fragments are asked for, and both have to be here at once.
+      const all = [...new Set([...(this.fetched.get(pending) ?? []), ...needed])];
+      this.fetched.set(pending, all);
+      return this.service.rebuild(pending, all, () => this.attempt(pending));
+    }
+    const { store } = primary;
+    const nowMs = clock.timeMs();
+    if (isScripted(pending.request)) return this.scripts.run(pending, pending.request, nowMs);
+    if (isWrite(request)) {
+      const whole = this.uploads.asSet(pending, request, nowMs);
+      const large = whole ?? (this.uploads.isLarge(request) ? request : undefined);
+      const write = large === undefined ? request : this.uploads.restOf(pending, large);
+      if (!this.admits(pending, write, nowMs)) return;
+      const run = large && this.uploads.wholeRunOf(pending, large);
+      if (large !== undefined && run === undefined) return this.uploads.goOn(pending, large);
+      const old = this.oldValues.of(pending, request, nowMs);
+      if (old === 'under way') return;
+      store.entry.prepared = old;
+      const { result, index } = this.service.change(() => {
+        store.tick(nowMs, 0);
+        if (large === undefined || run === undefined) return decisions.write(this.deps.pack(request));
+        return this.uploads.finish(pending, large, run);
+      }, request.type === 'transaction');
+      store.entry.prepared = undefined;
+      const answer = whole === undefined ? result : this.uploads.answerTo(pending, request, whole, result);
+      if (answer === undefined) return this.deps.scheduler.nextIteration(() => this.attempt(pending));
+      this.noteWrite(request, answer, nowMs);
+      if (index > 0) pending.mayHaveApplied = true;
+      this.service.respond(pending, answer, Math.max(index, this.newestOf(request)), index > 0);
+      if (index > 0) pending.onPlaced();
+      return;
+    }
+    // I2: the miss is answered once the removal is committed.
+    const isExpired = store.values.expiringBytes > 0 && store.lookUp(request.key, nowMs) === 'expired';
+    const isOver = isExpired || (check !== 'whole' && decisions.isAboutLost(request));
+    if (isOver && this.service.isDraining) return this.waitToAttempt(pending);
+    const index = isOver ? this.service.change(() => decisions.removeIfOver(request, nowMs)).index : 0;
+    const reply = decisions.read(request, nowMs);
+    this.service.respond(pending, reply, Math.max(index, this.newestOf(request)), index > 0);
+  }
+
+  /** Index of the newest change that an answer to the request has looked at and that is not committed; 0: there is none. */
+  newestOf(request: KeyedRequest): number {
+    const { primary } = this.deps;
+    const newest = ({ key }: { readonly key: Uint8Array }): number =>
+      primary.uncommittedIndexOf(primary.store.partition.keyTag(key));
+    if (request.type !== 'transaction') return newest(request);
+    return [...request.unchanged, ...request.requests].reduce((index, part) => Math.max(index, newest(part)), 0);
+  }
+
+  /** @param hasFetched what the page needs was fetched once: now it may be a short one. */
+  private scan(pending: PendingRequest, request: ScanRequest, hasFetched = false): void {
+    const { primary, decisions, clock } = this.deps;
+    this.upkeep.step(); // what is over and left out must be gone for a later primary as well (I2)
+    try {
+      const needed = decisions.segmentsNeeded(hasFetched ? { ...request, limit: 1 } : request);
+      if (needed.length > 0) return this.service.rebuild(pending, needed, () => this.attempt(pending, true));
+      this.service.respond(pending, decisions.read(request, clock.timeMs()), primary.lastIndex, false);
+    } catch (error) {
+      if (!(error instanceof MalformedBytes)) throw error;
+      pending.failed(new DcacheError('INVALID_ARGUMENT', error.message, { cause: error }));
+    }
+  }
+
+  /** Whether there is memory for the write now. If not, it waits or has been refused. */
+  admits(pending: PendingRequest, write: KeyWrite, nowMs: number): boolean {
+    const verdict = this.admission.admit(
+      write,
+      nowMs,
+      sinceOf(pending),
+      pending.timeoutMs,
+      this.deps.scheduler.nowMs(),
+    );
+    if (verdict instanceof DcacheError) pending.failed(verdict);
+    else if (verdict !== 'now') this.waitForSpace(pending, verdict);
+    return verdict === 'now';
+  }
+
+  onConsumerWrite(growthBytes: number): void {
+    this.admission.onConsumerWrite(growthBytes);
+  }
+
+  /** A write that would cost so much. */
+  private waitForSpace(pending: PendingRequest, cost: WriteCost): void {
+    this.service.wait(pending, () => {
+      const waitsOn = this.admission.waitsOn(cost, sinceOf(pending), pending.timeoutMs, this.deps.scheduler.nowMs());
+      if (waitsOn && this.deps.primary.serving && !this.service.hasEnded) this.waitForSpace(pending, cost);
+      else this.attempt(pending);
+    });
+  }
+
+  waitToAttempt(pending: PendingRequest): void {
+    this.service.wait(pending, () => this.attempt(pending));
+  }
+
+  noteWrite(request: KeyWrite, reply: KvReply, nowMs: number): void {
+    // From here on its keys wait together, those that a script has built as well (I30 d).
+    if (request.type === 'transaction') this.deps.holds?.recallsFor(request);
+    if (!this.service.news.watch.wantsEvents) return;
+    const { lastIndex, commitIndex } = this.deps.primary;
+    this.service.news.onWrite(request, reply, nowMs - this.deps.primary.store.clockOffsetMs);
+    this.service.news.onLogged(lastIndex);
+    this.service.news.onCommitted(commitIndex);
+  }
+}
+
+/** When the request was taken in. */
+function sinceOf({ deadlineMs, timeoutMs }: PendingRequest): number {
+  return deadlineMs - timeoutMs;
+}

@@ -1,0 +1,132 @@
+/**
+ * The images of groups that a process has read from its disk, each until the map says what it is good for (docs/replication.md, I29): to go on with
+ * a life, to be spared a transfer, or for nothing. Until then the node has no replica of that group, and so answers nothing about it.
+ */
+import type { ClusterId } from '../../base/ids.js';
+import { type ClusterMap, type GroupMember, inSyncMember } from '../../cluster/map/cluster-map.js';
+import type { SavedIncarnation } from '../../cluster/leases/heartbeat.js';
+import {
+  discard,
+  fitsPosition,
+  type GroupImage,
+  hasRestartedEmpty,
+  isUndecided,
+} from '../../replication/group-image.js';
+import type { ReadImage } from '../../replication/image-codec.js';
+import { SlabPool } from '../../store/segments/slab-pool.js';
+
+export interface RestoredImagesListener {
+  /** The cluster has no further use for the image file of that group. */
+  onSpent(group: number): void;
+  /** A copy that this node has read is not used, and no other node is known to have what it holds. */
+  onIrreplaceable(reason: string): void;
+}
+
+export class RestoredImages {
+  /** Of the node: images are read into it, and stay where they are. */
+  readonly pool: SlabPool;
+  private readonly self: GroupMember;
+  private readonly listener: RestoredImagesListener | undefined;
+  /** By group. */
+  private readonly images = new Map<number, ReadImage>();
+  /** The groups of which this node found a file that it has not resumed from, with their loss generation when it was written. */
+  private readonly unused = new Map<number, { readonly mapIndex: number; lossGeneration?: number }>();
+
+  private hasUnreadFiles = false;
+
+  constructor(self: GroupMember, listener?: RestoredImagesListener, pool = new SlabPool()) {
+    this.pool = pool;
+    this.self = self;
+    this.listener = listener;
+  }
+
+  /** Before the first heartbeat. */
+  add(image: ReadImage): void {
+    this.images.set(image.group, image);
+    this.unused.set(image.group, { mapIndex: image.mapIndex });
+  }
+
+  /** Notes a file that is damaged, or too large for this process. It may have covered any group. */
+  noteUnreadFile(): void {
+    this.hasUnreadFiles = true;
+  }
+
+  get isSettled(): boolean {
+    return this.images.size === 0;
+  }
+
+  isOpen(group: number): boolean {
+    return this.images.has(group);
+  }
+
+  /** That this process could go on with. */
+  get lives(): readonly SavedIncarnation[] {
+    return [...this.images.values()].flatMap(({ group, lives, journal, partitions }) => {
+      const logs = partitions.map(({ position, appliedIndex, appliedEpoch, entries }) => {
+        const { index: lastIndex = appliedIndex, epoch: lastEpoch = appliedEpoch } = entries.at(-1) ?? {};
+        return { position, appliedIndex, appliedEpoch, lastIndex, lastEpoch };
+      });
+      return lives.map((incarnation) => {
+        const isPartial = journal?.partial.includes(incarnation) === true;
+        return { group, incarnation, isJournaled: journal !== undefined, isPartial, logs };
+      });
+    });
+  }
+
+  /**
+   * Hands over, by group, those that this map decides on and that are of use.
+   * @param tryAdopt offers a shutdown image that this life resumes from to the journal, and returns whether that needs its file (I36)
+   */
+  settle(
+    clusterId: ClusterId,
+    map: ClusterMap,
+    mapIndex: number,
+    tryAdopt: (image: ReadImage) => boolean,
+  ): ReadonlyMap<number, ReadImage> {
+    const { self, listener } = this;
+    const useful = new Map<number, ReadImage>();
+    for (const { id } of this.hasUnreadFiles ? map.groups : [])
+      if (!this.unused.has(id)) this.unused.set(id, { mapIndex: 0 });
+    this.hasUnreadFiles = false;
+    for (const [id, image] of this.images) {
+      const isOwn = image.clusterId === clusterId && image.nodeId === self.nodeId;
+      const group = isOwn ? map.groups[id] : undefined;
+      if (group !== undefined && isUndecided(image, group, mapIndex, self)) continue;
+      this.images.delete(id);
+      if (group === undefined) listener?.onIrreplaceable('they belong to another cluster or node');
+      else if (hasRestartedEmpty(image, group)) listener?.onIrreplaceable(`group ${id} has started empty without them`);
+      const fits = group !== undefined && fitsPosition(image, group);
+      if (fits) useful.set(id, image);
+      else discard(image, this.pool);
+      const isResumed = fits && inSyncMember(group, self.nodeId)?.incarnation === self.incarnation;
+      if (isResumed) this.unused.delete(id);
+      // What the journal speaks for is the business of whoever goes on with that.
+      if (image.journal === undefined && !(isResumed && tryAdopt(image))) listener?.onSpent(id);
+    }
+    this.watchForLosses(map, mapIndex);
+    return useful;
+  }
+
+  /** A copy that this life resumed from has turned out to lack committed entries. */
+  onStale(reason: string): void {
+    this.listener?.onIrreplaceable(reason);
+  }
+
+  private watchForLosses({ groups }: ClusterMap, mapIndex: number): void {
+    for (const [id, copy] of this.unused) {
+      const group = groups[id];
+      if (group === undefined || mapIndex < copy.mapIndex) continue;
+      copy.lossGeneration ??= group.lossGeneration;
+      const hasLost = group.lossGeneration > copy.lossGeneration;
+      if (hasLost) this.listener?.onIrreplaceable(`group ${id} has lost data and continues without them`);
+      if (hasLost || inSyncMember(group, this.self.nodeId)?.incarnation === this.self.incarnation)
+        this.unused.delete(id);
+    }
+  }
+
+  /** The process ends before they were decided on here. The map may have put it in all the same: they are all that it has acknowledged, too. */
+  passOn(): readonly GroupImage[] {
+    const whole = [...this.images.values()].filter(({ lives, journal }) => lives.length > 0 && journal === undefined);
+    return whole.map((image) => ({ ...image, lives: [...image.lives, this.self.incarnation] }));
+  }
+}

@@ -1,0 +1,82 @@
+/** What a command shows of whoever types it, and asks of the nodes. */
+import { Flags } from '@oclif/core';
+import { readFileSync } from 'node:fs';
+import { clientDialer, type ClientCredentials } from '../../security/client-dialer.js';
+import type { Dialer } from '../../security/dialer.js';
+import { DcacheError, reasonOf } from '../../base/errors.js';
+
+/** Their variables are those of a node: on its machine, commands have what it has. */
+export const credentialFlags = {
+  tls: Flags.boolean({ description: 'connect by TLS, which follows from any of the next flags', env: 'DCACHE_TLS' }),
+  'tls-ca': Flags.string({
+    description: 'authority that has signed the certificates of the nodes',
+    env: 'DCACHE_TLS_CA',
+    helpValue: 'FILE',
+  }),
+  'tls-cert': Flags.string({ description: 'certificate to show', env: 'DCACHE_TLS_CERT', helpValue: 'FILE' }),
+  'tls-key': Flags.string({ description: 'private key of that certificate', env: 'DCACHE_TLS_KEY', helpValue: 'FILE' }),
+  'cluster-secret-file': Flags.string({
+    description: 'secret of the nodes, in the place of a certificate',
+    env: 'DCACHE_CLUSTER_SECRET_FILE',
+    helpValue: 'FILE',
+  }),
+  user: Flags.string({ description: 'who asks, where the cluster knows its users', env: 'DCACHE_USER' }),
+  'password-file': Flags.string({
+    description: 'file with the password of that user; the variable DCACHE_PASSWORD has the password itself',
+    env: 'DCACHE_PASSWORD_FILE',
+    helpValue: 'FILE',
+  }),
+};
+
+export interface CredentialFlags {
+  readonly tls?: boolean | undefined;
+  readonly 'tls-ca'?: string | undefined;
+  readonly 'tls-cert'?: string | undefined;
+  readonly 'tls-key'?: string | undefined;
+  readonly 'cluster-secret-file'?: string | undefined;
+  readonly user?: string | undefined;
+  readonly 'password-file'?: string | undefined;
+}
+
+/** Throws INVALID_ARGUMENT when a file cannot be read. */
+export function credentialsOf(flags: CredentialFlags): ClientCredentials {
+  const { user } = flags;
+  const password = flags['password-file'] === undefined ? process.env['DCACHE_PASSWORD'] : passwordIn(flags);
+  return { tls: tlsOf(flags), user, password: password === '' ? undefined : password };
+}
+
+/** For a command without these flags, whose nodes are started with what the environment says. Throws CONFIG_INVALID or INVALID_ARGUMENT. */
+export function dialerOfEnvironment(): Dialer {
+  const given = Object.entries(credentialFlags).map(([name, { env = '' }]) => [name, process.env[env]]);
+  const { tls, ...others } = Object.fromEntries(given) as Readonly<Record<string, string | undefined>>;
+  return dialerOf({ ...others, tls: tls === 'true' });
+}
+
+/** Throws CONFIG_INVALID or INVALID_ARGUMENT. */
+export function dialerOf(flags: CredentialFlags): Dialer {
+  return clientDialer(credentialsOf(flags));
+}
+
+function tlsOf(flags: CredentialFlags): ClientCredentials['tls'] {
+  const secret = flags['cluster-secret-file'];
+  if (secret !== undefined) return { clusterSecret: read('cluster-secret-file', secret) };
+  const files = { ca: flags['tls-ca'], cert: flags['tls-cert'], key: flags['tls-key'] };
+  const given = Object.entries(files).flatMap(([name, path]) =>
+    path === undefined ? [] : [[name, read(`tls-${name}`, path)]],
+  );
+  return given.length === 0 ? flags.tls : (Object.fromEntries(given) as ClientCredentials['tls']);
+}
+
+/** The end of the last line is the editor's, not the password's. */
+function passwordIn(flags: CredentialFlags): string {
+  return read('password-file', flags['password-file'] ?? '').replace(/\r?\n$/, '');
+}
+
+function read(flag: string, path: string): string {
+  try {
+    return readFileSync(path, 'utf8');
+  } catch (error) {
+    const reason = reasonOf(error);
+    throw new DcacheError('INVALID_ARGUMENT', `--${flag} cannot be read: ${reason}`, { cause: error });
+  }
+}

@@ -1,0 +1,69 @@
+/** The settings of a node as flags of `node start`, each with its environment variable, and the configuration file behind them. */
+import { Flags } from '@oclif/core';
+import type { NodeOptions } from '../../node/node-options.js';
+import { flagOf, SETTING_NAMES, settingOf, type SettingName } from '../../node/settings.js';
+
+/** What the help says of a setting, and its variable. */
+function words(name: SettingName): { readonly description: string; readonly env: string; readonly helpValue?: string } {
+  const { description, helpValue, default: usual, onlyIn } = settingOf(name);
+  const mode = onlyIn === undefined ? '' : `${onlyIn} mode: `;
+  return {
+    description: `${mode}${description}${usual === undefined ? '' : ` [default: ${usual}]`}`,
+    env: `DCACHE_${flagOf(name).toUpperCase().replaceAll('-', '_')}`,
+    ...(helpValue === undefined ? {} : { helpValue }),
+  };
+}
+
+/** The code RS(k, m) of ecc mode. */
+export const codeFlags = { k: Flags.integer(words('k')), m: Flags.integer(words('m')) };
+
+/** What the nodes of a cluster are started with alike. */
+export const shapeFlags = {
+  mode: Flags.string(words('mode')),
+  nodes: Flags.integer(words('nodes')),
+  'base-port': Flags.integer(words('basePort')),
+  ...codeFlags,
+};
+
+function flagFor(name: SettingName) {
+  switch (settingOf(name).kind) {
+    case 'whole number':
+      return Flags.integer(words(name));
+    case 'true or false':
+      return Flags.boolean(words(name));
+    case 'text':
+    case 'text or whole number':
+    case 'list of texts':
+      return Flags.string(words(name));
+  }
+}
+
+export const nodeFlags = {
+  ...Object.fromEntries(SETTING_NAMES.map((name) => [flagOf(name), flagFor(name)])),
+  config: Flags.string({
+    char: 'c',
+    description: 'YAML or JSON file with these settings; flags and environment win',
+    env: 'DCACHE_CONFIG',
+    helpValue: 'FILE',
+  }),
+};
+
+/** Flags and environment over the configuration file. Throws CONFIG_INVALID for a file that cannot be used. */
+export async function nodeOptions(flags: Readonly<Record<string, unknown>>): Promise<NodeOptions> {
+  // The parser of YAML is loaded by those who have a file.
+  const file =
+    typeof flags.config === 'string' ? (await import('../../node/config-file.js')).readConfigFile(flags.config) : {};
+  const given = SETTING_NAMES.map((name) => [name, optionOf(name, flags[flagOf(name)])] as const);
+  const flagged = Object.fromEntries(given.filter(([, value]) => value !== undefined));
+  const origins = Object.fromEntries(Object.entries(file.origins ?? {}).filter(([name]) => !(name in flagged)));
+  return { ...file, ...flagged, origins, ...(typeof flags.config === 'string' ? { configFile: flags.config } : {}) };
+}
+
+/** The command line has its lists as texts with commas. */
+function optionOf(name: SettingName, value: unknown): unknown {
+  if (settingOf(name).kind !== 'list of texts' || typeof value !== 'string') return value;
+  return value
+    .split(',')
+    .map((item) => item.trim())
+    .filter((item) => item !== '');
+}

@@ -1,0 +1,93 @@
+/** The value that a person gives to a command: an argument, a file, or what is piped in. */
+import { isUtf8 } from 'node:buffer';
+import { fstatSync, readFileSync } from 'node:fs';
+import { readFile, stat } from 'node:fs/promises';
+import { DcacheError, reasonOf } from '../../base/errors.js';
+import { LIMITS } from '../../base/limits.js';
+import { quoted } from '../../base/shell-words.js';
+import { checkValueBytes } from '../../store/requests.js';
+
+/** Both left out: stdin. @param file - for stdin as well, whatever it is */
+export async function readValue(argument: string | undefined, file: string | undefined): Promise<Buffer> {
+  if (argument !== undefined && file !== undefined) {
+    throw new DcacheError('INVALID_ARGUMENT', 'give the value as an argument or with --file, not both');
+  }
+  if (argument !== undefined) return Buffer.from(argument);
+  if (file === '-') return readStdin();
+  if (file !== undefined) return readFileOrThrow(file);
+  if (process.stdin.isTTY) throw noValue('give it as an argument, with --file, or on stdin');
+  if (isPartlyRead()) {
+    throw noValue(
+      'stdin is a file that something else reads too, like the list of a loop; --file - takes the rest of it',
+    );
+  }
+  return readStdin();
+}
+
+/** The same for a value that replaces another: a script whose variable or pipe is empty would destroy that. */
+export async function readNewValue(
+  key: string,
+  argument: string | undefined,
+  file: string | undefined,
+): Promise<Buffer> {
+  const [name, ...rest] = key.split('=');
+  const isPair = argument === undefined && file === undefined && rest.length > 0;
+  if (isPair && process.stdin.isTTY) throw notPair(name, rest);
+  const value = await readValue(argument, file);
+  const isMeant = argument !== undefined || file !== undefined || value.length > 0 || fstatSync(0).isFile();
+  if (!isMeant && isPair) throw notPair(name, rest);
+  if (!isMeant) throw noValue('stdin is empty. An empty value is written ""');
+  return value;
+}
+
+/**
+ * In a loop over the lines of a pipe, a forgotten value is the rest of the list. Only the person can tell, so this tells him; undefined for
+ * what is no text of several lines, or was meant for sure.
+ */
+export function pipedNote(value: Buffer, argument: string | undefined, file: string | undefined): string | undefined {
+  const isGiven = argument !== undefined || file !== undefined || fstatSync(0).isFile();
+  const lineEnd = value.indexOf('\n');
+  if (isGiven || lineEnd < 0 || lineEnd === value.length - 1 || !isUtf8(value)) return undefined;
+  return `the value came from stdin: several lines, ${value.length} bytes`;
+}
+
+function noValue(advice: string): DcacheError {
+  return new DcacheError('INVALID_ARGUMENT', `no value: ${advice}`);
+}
+
+function notPair(name = '', rest: readonly string[]): DcacheError {
+  return noValue(`key and value stand apart: dcache kv set ${quoted(name)} ${quoted(rest.join('='))}`);
+}
+
+/** Whether stdin is a file that is not at its beginning. Only Linux tells. */
+function isPartlyRead(): boolean {
+  if (process.platform !== 'linux' || !fstatSync(0).isFile()) return false;
+  return !/^pos:\s*0$/m.test(readFileSync('/proc/self/fdinfo/0', 'latin1'));
+}
+
+async function readStdin(): Promise<Buffer> {
+  const parts: Buffer[] = [];
+  let bytes = 0;
+  for await (const part of process.stdin) {
+    parts.push(Buffer.from(part as Uint8Array));
+    bytes += (part as Uint8Array).length;
+    if (bytes > LIMITS.maxValueBytes) {
+      throw new DcacheError(
+        'VALUE_TOO_LARGE',
+        `stdin has more than the ${LIMITS.maxValueBytes} bytes that a value may have; split it over several keys`,
+      );
+    }
+  }
+  return Buffer.concat(parts);
+}
+
+async function readFileOrThrow(file: string): Promise<Buffer> {
+  try {
+    checkValueBytes((await stat(file)).size);
+    return await readFile(file);
+  } catch (error) {
+    if (error instanceof DcacheError) throw error;
+    const reason = reasonOf(error);
+    throw new DcacheError('INVALID_ARGUMENT', `--file cannot be read: ${reason}`, { cause: error });
+  }
+}

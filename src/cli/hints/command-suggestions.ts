@@ -1,0 +1,99 @@
+/** Which command somebody means who types one that there is not. By meaning first: letters know nothing of what a command does. */
+import { distance } from 'fastest-levenshtein';
+import { DcacheError } from '../../base/errors.js';
+
+/** What other programs call it. Behind a topic (`kv ls`) and without one (`ls`). */
+const OTHER_WORDS: ReadonlyMap<string, string> = new Map(
+  Object.entries({
+    'kv scan': 'ls list keys all find search',
+    'kv get': 'read fetch show cat print',
+    'kv set': 'put store write save add create update',
+    'kv set KEY VALUE --nx': 'setnx',
+    'kv set KEY VALUE --ttl 30s': 'setex psetex',
+    'kv set KEY VALUE --get-old': 'getset',
+    'kv del': 'delete rm remove unset unlink erase',
+    'kv clear': 'flush flushall flushdb empty truncate wipe purge drop reset',
+    'kv incr KEY -- -1': 'decr decrement decrby dec',
+    'kv incr': 'increment incrby inc',
+    'kv expire': 'pexpire',
+    'kv ttl': 'pttl',
+    'kv exists': 'has',
+    'kv dump': 'export backup',
+    'kv load': 'import restore copy migrate',
+    'cluster status': 'info stats state health ping nodes members ps top count size dbsize',
+    'cluster status --watch': 'monitor watch',
+    'cluster start': 'up serve server',
+    'cluster add': 'join',
+    'cluster map': 'shards partitions slots',
+    'bench run': 'benchmark',
+    'user set': 'useradd adduser usermod passwd acl',
+    doctor: 'check diagnose',
+    completion: 'completions autocomplete',
+  }).flatMap(([command, words]) => words.split(' ').map((word) => [word, command] as const)),
+);
+
+/** Behind `user` or `users`; in front of anything else the same words are about keys and nodes. */
+const OF_USERS: ReadonlyMap<string, string> = new Map(
+  Object.entries({
+    'user set': 'set add create new update change password passwd',
+    'user remove': 'remove delete del rm drop',
+    'user list': 'list ls show status get all',
+  }).flatMap(([command, words]) => words.split(' ').map((word) => [word, command] as const)),
+);
+
+/** Never guessed by letters. */
+const DESTROY = [
+  'kv del',
+  'kv clear',
+  'kv expire',
+  'cluster remove',
+  'cluster restart',
+  'cluster recover',
+  'user remove',
+];
+/** Letters that may be wrong in what is taken for a typing mistake. */
+const MAX_DISTANCE = 2;
+
+const STOP = ['stop', 'down', 'shutdown', 'quit', 'exit', 'kill'];
+
+/** @param ids of all commands, like "kv:get" */
+export function noSuchCommand(words: readonly string[], ids: readonly string[]): DcacheError {
+  const names = ids.map((id) => id.replaceAll(':', ' '));
+  const typed = `dcache ${words.slice(0, 2).join(' ')}`;
+  return new DcacheError('INVALID_ARGUMENT', `there is no command "${typed}"; ${adviceFor(words, names)}`);
+}
+
+/**
+ * @param words as typed, without flags
+ * @param names of all commands, like "kv get"
+ * @returns what to say behind "there is no such command"
+ */
+export function adviceFor(words: readonly string[], names: readonly string[]): string {
+  const [first = '', second = ''] = words.map((word) => word.toLowerCase());
+  const topics = new Set(names.flatMap((name) => (name.includes(' ') ? [name.split(' ')[0]] : [])));
+  const isTopic = topics.has(first);
+  const word = isTopic ? second : first;
+  if (STOP.includes(word))
+    return 'Ctrl-C in its terminal stops a cluster or a node, and `kill PID` does (cluster status shows it)';
+  const ofTopic = names.filter((name) => name.startsWith(`${first} `));
+  const meant =
+    names.find((name) => name === `${first} ${second}` || name === first) ??
+    (first === 'user' || first === 'users' ? OF_USERS.get(second) : undefined) ??
+    names.find((name) => word !== '' && name.endsWith(` ${word}`) && !name.startsWith('user ')) ??
+    OTHER_WORDS.get(word) ??
+    nearest(`${first} ${isTopic || topicsNear(first, topics) ? second : ''}`.trim(), names);
+  if (meant !== undefined) return `did you mean "dcache ${meant}"?`;
+  return isTopic ? `there is: ${ofTopic.join(', ')}` : 'see `dcache --help` for the commands that there are';
+}
+
+function topicsNear(word: string, topics: ReadonlySet<string | undefined>): boolean {
+  return [...topics].some((topic = '') => distance(word, topic) <= MAX_DISTANCE);
+}
+
+function nearest(typed: string, names: readonly string[]): string | undefined {
+  const [best] = names
+    .filter((name) => !DESTROY.includes(name))
+    .map((name) => ({ name, far: distance(name, typed) }))
+    .sort((a, b) => a.far - b.far);
+  return best !== undefined && best.far <= MAX_DISTANCE ? best.name : undefined;
+}

@@ -1,0 +1,197 @@
+/** A whole cluster of the default layout on this machine: one child process a node, stopped together. */
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { fetchClusterReport } from '../../grpc/cluster-client.js';
+import type { ClusterReport } from '../../reports/cluster-report.js';
+import { READS_VALUES } from '../../reports/status/sentences.js';
+import { typedBy } from '../../reports/status/typed-commands.js';
+import { dialerOfEnvironment } from '../flags/credentials.js';
+import { DcacheError } from '../../base/errors.js';
+import type { Mode } from '../../base/ids.js';
+import type { Code } from '../../cluster/code-layout.js';
+import { defaultNode } from '../../cluster/default-layout.js';
+import { resolveConfig } from '../../node/config.js';
+import { basePortFlag, nextSteps, type StartedCluster } from '../hints/next-steps.js';
+import { stdoutDrained } from '../output/output.js';
+import { programName } from '../hints/program.js';
+import { startCommand } from '../hints/start-command.js';
+import { statusTable } from '../tables/status-table.js';
+import { SupervisedNode } from './supervised-node.js';
+import { ClusterShutdown } from './cluster-shutdown.js';
+
+const START_TIMEOUT_MS = 20_000;
+const POLL_MS = 150;
+/** Of two clusters on one machine, so that none of their ports meet. */
+const PORTS_APART = 1_000;
+
+export interface LocalClusterOptions {
+  /** Left out, they are what `node start` takes. */
+  readonly mode: string | undefined;
+  readonly nodes: number | undefined;
+  readonly k: number | undefined;
+  readonly m: number | undefined;
+  readonly basePort: number;
+  readonly dataDir: string;
+  readonly logLevel: string;
+  readonly say: (line: string) => void;
+}
+
+/**
+ * Resolves when all nodes have exited: with a message if some of them have not written their values, and otherwise with undefined.
+ * Rejects when the cluster cannot be started.
+ */
+export async function runLocalCluster(options: LocalClusterOptions): Promise<string | undefined> {
+  const { say } = options;
+  const shape = resolveShape(options);
+  await refuseSecond(shape.basePort);
+  const running: SupervisedNode[] = [];
+  // Before the first node runs: a signal that ended this process by itself would leave it behind.
+  const shutdown = new ClusterShutdown(say);
+  let report: ClusterReport | undefined;
+  try {
+    for (let number = 1; number <= shape.nodes; number++) {
+      const node = startNodeProcess(number, shape, options);
+      running.push(node);
+      shutdown.add(node);
+    }
+    report = await untilServing(running, shape.basePort);
+    say(statusTable(report, stdoutDrained()));
+    say(nextSteps(describeStarted(report, running, shape), programName(), process.env));
+  } catch (error) {
+    if (!shutdown.isRequested) {
+      shutdown.stopNodes();
+      await shutdown.finished();
+      throw error;
+    }
+  }
+  for (const { nodeId, logFile, exited } of running) {
+    void exited.then(({ how }) => {
+      if (shutdown.isRequested || report === undefined) return;
+      say(
+        `${nodeId} ${how}; its log is ${logFile}. Start it again in another terminal: ${restartCommand(nodeId, report)}`,
+      );
+    });
+  }
+  const unclean = await shutdown.finished();
+  if (unclean.length > 0 && shape.mode === 'ecc' && writesValuesOnStop(report)) {
+    const exits = unclean.map(({ nodeId, how }) => `${nodeId} ${how}`).join(', ');
+    return `not all nodes have written their values: ${exits}. The values are lost unless enough other nodes have theirs; the logs are in ${join(options.dataDir, shape.mode)}`;
+  }
+  if (shutdown.isRequested) say('stopped');
+  return undefined;
+}
+
+/** @param report undefined if the cluster has not come up, so that its setting is unknown */
+function writesValuesOnStop(report: ClusterReport | undefined): boolean {
+  return report?.nodes.some(({ ecc }) => ['stop', 'everysec'].includes(ecc?.persistence?.persist ?? '')) ?? true;
+}
+
+/** Throws PORT_IN_USE where a cluster of the default layout runs. */
+async function refuseSecond(basePort: number): Promise<void> {
+  const { nodes, mode } = (await askFirst(basePort)) ?? {};
+  if (nodes === undefined) return;
+  const names = nodes.filter(({ up }) => up).map(({ nodeId }) => nodeId);
+  const status = typedBy({ program: programName(), flags: basePortFlag(basePort) }, 'dcache cluster status');
+  const another = `--base-port ${basePort + PORTS_APART}`;
+  throw new DcacheError(
+    'PORT_IN_USE',
+    `a cluster runs here already: ${names.join(', ')}, ${mode} mode. Another one beside it needs other ports: ${another}. See: ${status}`,
+  );
+}
+
+/** What the nodes of a cluster have to be started with alike. */
+interface Shape {
+  readonly mode: Mode;
+  readonly nodes: number;
+  readonly basePort: number;
+  /** Undefined in raft mode. */
+  readonly code: Code | undefined;
+}
+
+/** Checked here, so that a wrong one is told once and not in the logs of all nodes. */
+function resolveShape({ mode: given, nodes, k, m, basePort }: LocalClusterOptions): Shape {
+  const { mode, founders, ecc } = resolveConfig({ mode: given, nodes, k, m }, 1);
+  return { mode, nodes: founders.length, basePort, code: ecc };
+}
+
+function shapeFlags({ mode, nodes, basePort, code }: Shape): string[] {
+  const flags = ['--mode', mode, '--nodes', String(nodes), '--base-port', String(basePort)];
+  return code === undefined ? flags : [...flags, '--k', String(code.k), '--m', String(code.m)];
+}
+
+/** As the node has said it when all were up. */
+function restartCommand(nodeId: string, report: ClusterReport): string {
+  const node = report.nodes.find((other) => other.nodeId === nodeId);
+  return node === undefined ? '' : startCommand(node, report);
+}
+
+function startNodeProcess(
+  number: number,
+  shape: Shape,
+  { dataDir, logLevel, say }: LocalClusterOptions,
+): SupervisedNode {
+  const { nodeId } = defaultNode(number);
+  const folder = join(dataDir, shape.mode, nodeId);
+  const flags = [...shapeFlags(shape), '--id', nodeId, '--data-dir', folder, '--log-level', logLevel];
+  return new SupervisedNode(nodeId, folder, flags, () => say(`${nodeId} has left, and is started again`));
+}
+
+/** All nodes up and a leader elected. Rejects as soon as a node has ended. */
+async function untilServing(running: readonly SupervisedNode[], basePort: number): Promise<ClusterReport> {
+  let deadline = performance.now() + START_TIMEOUT_MS;
+  const someExit = Promise.race(
+    running.map(async ({ nodeId, logFile, exited }) => ({ nodeId, logFile, how: (await exited).how })),
+  );
+  for (;;) {
+    const outcome = await Promise.race([someExit, askFirst(basePort)]);
+    if (outcome !== undefined && 'how' in outcome) {
+      throw new DcacheError(
+        'CONFIG_INVALID',
+        `${outcome.nodeId} ${outcome.how}${lastError(outcome.logFile)}; its log is ${outcome.logFile}`,
+      );
+    }
+    if (outcome !== undefined && isServing(outcome, running)) return outcome;
+    // Gigabytes take their time.
+    if (outcome?.nodes.some(({ notServing }) => notServing === READS_VALUES) === true)
+      deadline = performance.now() + START_TIMEOUT_MS;
+    if (performance.now() > deadline) {
+      throw new DcacheError(
+        'NO_LEADER',
+        `the cluster does not serve after ${START_TIMEOUT_MS / 1000} s; the logs of the nodes say why, for example ${running[0]?.logFile}`,
+      );
+    }
+    await new Promise((resolve) => setTimeout(resolve, POLL_MS));
+  }
+}
+
+/** What a node has said of its end. */
+function lastError(logFile: string): string {
+  const errors = readFileSync(logFile, 'utf8').match(/^error: .*$/gm);
+  return errors === null ? '' : `: ${errors.at(-1)?.slice('error: '.length)}`;
+}
+
+/** Every one of these nodes. Where another cluster has the ports, its nodes answer until these have found out. */
+function isServing({ up, nodes }: ClusterReport, running: readonly SupervisedNode[]): boolean {
+  const pids = running.map(({ pid }) => pid);
+  return up === running.length && nodes.every(({ notServing, pid }) => notServing === '' && pids.includes(pid));
+}
+
+/** Undefined while nobody answers. Rejects when the environment names a user or files that cannot be used. */
+async function askFirst(basePort: number): Promise<ClusterReport | undefined> {
+  const dialer = dialerOfEnvironment();
+  try {
+    return await fetchClusterReport(defaultNode(1, basePort).clientListen, 1_000, dialer);
+  } catch (error) {
+    if (error instanceof DcacheError) return undefined; // not up yet
+    throw error;
+  }
+}
+
+function describeStarted(report: ClusterReport, running: readonly SupervisedNode[], shape: Shape): StartedCluster {
+  const nodes = running.flatMap((child) => {
+    const node = report.nodes.find(({ nodeId }) => nodeId === child.nodeId);
+    return node === undefined ? [] : [{ ...node, logFile: child.logFile }];
+  });
+  const { mode, basePort, code } = shape;
+  return { mode, basePort, mayFail: code?.m ?? Math.floor((nodes.length - 1) / 2), nodes };
+}

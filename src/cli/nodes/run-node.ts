@@ -1,0 +1,184 @@
+/** Runs a node in the foreground: starts it, tells a person what it waits for, stops it on a signal. */
+import type { EccReport } from '../../actors/data/data-plane.js';
+import type { Code } from '../../cluster/code-layout.js';
+import { reportMap } from '../../cluster/map/map-report.js';
+import { describeService, serviceState } from '../../cluster/service-state.js';
+import { describeShortage, type ClusterView } from '../../cluster/view.js';
+import type { DcacheError } from '../../base/errors.js';
+import type { Node } from '../../node/node.js';
+import type { NodeOptions } from '../../node/node-options.js';
+import { startNode } from '../../node/start-node.js';
+import { programName } from '../hints/program.js';
+import { isOrphan } from './supervised-node.js';
+import { standardWriter } from '../../system/line-writer.js';
+import { exitBySignal, handleStopSignals } from '../../system/stop-signals.js';
+
+/**
+ * Resolves when the node has been stopped: by a signal, by `cluster stop`, or because it was asked to restart, which its supervisor sees to. Rejects when
+ * it cannot start or fails.
+ */
+export async function runNode(options: NodeOptions, say: (line: string) => void): Promise<'stopped' | 'to-restart'> {
+  let onFailed: (error: DcacheError) => void = () => undefined;
+  const failed = new Promise<never>((_, reject) => {
+    onFailed = reject;
+  });
+  let onAsked: (what: 'to-restart' | 'stopped') => void = () => undefined;
+  const asked = new Promise<'to-restart' | 'stopped'>((resolve) => {
+    onAsked = resolve;
+  });
+  failed.catch(() => undefined); // it is awaited below; until then a rejection is not an orphan
+  const narrate = new Narrator(say);
+  let running: Node | undefined;
+  const warnOfUnwrittenValues = (): void => {
+    if (running?.hasUnwrittenValues !== true) return;
+    say(
+      `${running.config.nodeId} exits without having written its values: they are lost unless enough other nodes have theirs`,
+    );
+  };
+  const stopSignal = nextStopSignal(warnOfUnwrittenValues);
+  try {
+    const listener = {
+      onView: (view: ClusterView, ecc: EccReport | undefined) => narrate.view(view, ecc),
+      onObstacle: (message: string | undefined) => narrate.obstacle(message),
+      onFailure: onFailed,
+      onProgress: say,
+      onStopAsked: () => onAsked('stopped'),
+      ...(options.supervised === true ? { onRestartAsked: () => onAsked('to-restart') } : {}),
+    };
+    const { node, closeLog } = await startNode(options, listener, programName());
+    running = node;
+    try {
+      const { nodeId, clientListen, dataFolder } = node.config;
+      say(`${nodeId} listens on ${clientListen}, data in ${dataFolder}`);
+      if (node.redisAddress !== '') say(`${nodeId} serves Redis clients on ${node.redisAddress}`);
+      const { address, masterName } = node.sentinelPort ?? {};
+      if (address !== undefined) say(`${nodeId} serves Sentinel clients on ${address} (master name ${masterName})`);
+      narrate.begin(node.config.ecc);
+      const why = await Promise.race([stopSignal.received, asked, failed]);
+      const withAll = why === 'stopped';
+      const patience =
+        node.config.ecc === undefined ? '' : ' once others have what it holds; a second signal ends it at once';
+      say(`${nodeId} is stopping${withAll ? ' with the whole cluster' : patience}`);
+      await node.stop(withAll);
+      say(`${nodeId} has stopped`);
+      return why ?? 'stopped';
+    } catch (error) {
+      warnOfUnwrittenValues();
+      throw error;
+    } finally {
+      await closeLog();
+    }
+  } finally {
+    // Also of a node that could not start: the channel to its supervisor keeps a process alive that listens to it.
+    stopSignal.forget();
+  }
+}
+
+/** Says once what has changed for a person. */
+export class Narrator {
+  private readonly say: (line: string) => void;
+  private last = '';
+  /** What keeps the node from taking part, if something does. */
+  private obstacleNow: string | undefined;
+  private waiting: readonly [ClusterView, EccReport | undefined] | undefined;
+  private begun = false;
+  private code: Code | undefined;
+
+  constructor(say: (line: string) => void) {
+    this.say = say;
+  }
+
+  /** What came before is told now, after the node has introduced itself. */
+  begin(code: Code | undefined): void {
+    this.begun = true;
+    this.code = code;
+    if (this.waiting !== undefined) this.view(...this.waiting);
+  }
+
+  obstacle(message: string | undefined): void {
+    this.obstacleNow = message;
+    if (message !== undefined) this.once(message);
+  }
+
+  view(view: ClusterView, ecc: EccReport | undefined): void {
+    if (!this.begun) {
+      this.waiting = [view, ecc];
+      return;
+    }
+    // Others are there, and do not speak with it: more of them would be no help.
+    if (this.obstacleNow !== undefined && view.up < view.needed) return;
+    this.once(sentence(view, this.code, ecc));
+  }
+
+  private once(line: string): void {
+    if (line === this.last) return;
+    this.last = line;
+    this.say(line);
+  }
+}
+
+/** What a person wants to know of a node's place in its cluster. @param code and @param ecc undefined in raft mode */
+export function sentence(view: ClusterView, code: Code | undefined, ecc: EccReport | undefined): string {
+  const { nodeId, role } = view;
+  if (role === 'removed')
+    return `${nodeId} was removed from the cluster; stop it, and remove its data folder before it joins again`;
+  if (role === 'starting' && view.size > 0 && view.up === 0) return `${nodeId} is looking for the cluster`;
+  if (role === 'joining') return `${nodeId} is joining the cluster`;
+  if (role === 'learner') return `${nodeId} is catching up with the cluster`;
+  if (view.up < view.needed) {
+    return `${describeShortage(view)}: run this in another terminal, or \`dcache cluster start\``;
+  }
+  if (view.leader === 0 || view.clusterId === undefined) return `${nodeId} is waiting for the election of a leader`;
+  const leader = view.members.find((member) => member.raftId === view.leader)?.nodeId ?? 'another node';
+  const lead = leader === nodeId ? `${nodeId} leads` : `${nodeId} follows ${leader}`;
+  if (ecc !== undefined && code !== undefined) return `${lead}: ${describeEcc(view, code, ecc)}`;
+  const spare = view.up - view.needed;
+  return `serving: ${lead}, ${view.up} of ${view.size} nodes up; ${spare === 0 ? 'no further node may fail' : `${spare} more may fail`}`;
+}
+
+/** A node that nobody misses is up; which process lives are in sync is the map's word. */
+function describeEcc(view: ClusterView, { k, m }: Code, { map, mapIndex, lostGroups }: EccReport): string {
+  const { size, up, needed, members, missing } = view;
+  const nodes = Math.max(members.length, size);
+  const attendance = {
+    nodes,
+    up: nodes - missing.length,
+    votersUp: up,
+    votersNeeded: needed,
+    lostGroups,
+    isUp: (nodeId: string) => !missing.includes(nodeId),
+  };
+  return describeService(serviceState(reportMap(map, mapIndex), k + m, true, attendance));
+}
+
+interface StopSignal {
+  readonly received: Promise<undefined>;
+  forget(): void;
+}
+
+/**
+ * The first signal asks the node to stop, and a later one terminates the process after `beforeForcedExit`. A node of `cluster start` also
+ * stops when the channel to that process closes, whether on purpose or because the process has died.
+ */
+function nextStopSignal(beforeForcedExit: () => void): StopSignal {
+  let stop: () => void = () => undefined;
+  const received = new Promise<undefined>((resolve) => {
+    stop = () => resolve(undefined);
+  });
+  const stopHandling = handleStopSignals({
+    onStop: stop,
+    onForce: (signal) => {
+      standardWriter(2).synchronously(beforeForcedExit);
+      exitBySignal(signal);
+    },
+  });
+  process.on('disconnect', stop);
+  if (isOrphan()) stop();
+  return {
+    received,
+    forget: () => {
+      stopHandling();
+      process.off('disconnect', stop);
+    },
+  };
+}

@@ -1,0 +1,242 @@
+/**
+ * Files that commands write for the user. The new content goes to a temporary file, which replaces the target only on success, so a
+ * failure, a full disk or Ctrl-C leaves the previous file as it was.
+ *
+ * Symbolic links are followed, and an existing file keeps its owner and permissions. Where a rename cannot achieve that (the directory is
+ * read-only, the file is a mount point or belongs to another user), the finished content is copied into the file instead. Devices, pipes
+ * and open descriptors such as /dev/stdout have no previous content to protect, and are written directly.
+ */
+import { randomBytes } from 'node:crypto';
+import * as fs from 'node:fs';
+import { tmpdir } from 'node:os';
+import { basename, dirname, isAbsolute, join } from 'node:path';
+import { DcacheError, reasonOf } from '../../base/errors.js';
+import { syncIfPossible } from '../../disk/durable-folder.js';
+import { sleepSync } from '../../system/line-writer.js';
+import { cleanUpOnExit } from '../../system/stop-signals.js';
+
+/** As in Linux. */
+const MAX_LINKS = 40;
+const COPY_BYTES = 1024 * 1024;
+
+interface Sink {
+  readonly fd: number;
+  commit(): void;
+  /** Releases everything. Before `commit` it discards what was written. */
+  close(): void;
+}
+
+/** All methods throw INVALID_ARGUMENT or DISK_FULL. The caller has to call `close`, whatever happens. */
+export class OutputFile {
+  private readonly path: string;
+  private readonly sink: Sink;
+
+  /** @param mode the permissions that the file gets even if it exists, as for a private key */
+  constructor(path: string, mode?: number) {
+    this.path = path;
+    this.sink = this.attempt(() => openSink(path, mode));
+  }
+
+  /** Whether the path names stdout, which then must not get messages as well. */
+  get isStdout(): boolean {
+    return this.sink.fd === 1;
+  }
+
+  write(content: string | Uint8Array): void {
+    this.attempt(() => writeAll(this.sink.fd, typeof content === 'string' ? Buffer.from(content) : content));
+  }
+
+  /** Makes the content durable under the file's name. */
+  commit(): void {
+    this.attempt(() => this.sink.commit());
+  }
+
+  close(): void {
+    this.attempt(() => this.sink.close());
+  }
+
+  private attempt<Result>(work: () => Result): Result {
+    try {
+      return work();
+    } catch (error) {
+      throw cannotWrite(this.path, error);
+    }
+  }
+}
+
+export interface FileContent {
+  readonly path: string;
+  readonly content: string | Uint8Array;
+  readonly mode?: number;
+}
+
+/** Writes all of the files before it replaces the first. */
+export function replaceFiles(...files: readonly FileContent[]): void {
+  const opened: OutputFile[] = [];
+  try {
+    for (const { path, content, mode } of files) {
+      const file = new OutputFile(path, mode);
+      opened.push(file);
+      file.write(content);
+    }
+    for (const file of opened) file.commit();
+  } finally {
+    for (const file of opened) file.close();
+  }
+}
+
+/** Throws INVALID_ARGUMENT if `--output` cannot be written, so that no long work is done in vain. Changes nothing. */
+export function checkOutput(path: string): void {
+  const folder = dirname(path);
+  if (!fs.existsSync(folder)) throw new DcacheError('INVALID_ARGUMENT', `--output: there is no folder ${folder}`);
+  const found = fs.existsSync(path) ? fs.statSync(path) : undefined;
+  if (found?.isDirectory() === true) {
+    throw new DcacheError('INVALID_ARGUMENT', `--output: ${path} is a folder; name a file in it`);
+  }
+  // Closing a pipe would tell its reader that the output is complete.
+  if (found?.isFile() !== false) new OutputFile(path).close();
+}
+
+export function cannotWrite(what: string, error: unknown): DcacheError {
+  const isFull = hasCode(error, 'ENOSPC', 'EDQUOT');
+  const message = `${what} cannot be written: ${reasonOf(error)}${isFull ? '; make room or name another file' : ''}`;
+  return new DcacheError(isFull ? 'DISK_FULL' : 'INVALID_ARGUMENT', message, { cause: error });
+}
+
+function openSink(path: string, mode: number | undefined): Sink {
+  const target = followLinks(path);
+  if (typeof target === 'number') return directSink(target, () => undefined);
+  const previous = fs.statSync(path, { throwIfNoEntry: false });
+  if (previous === undefined ? !path.endsWith('/') : previous.isFile()) return new Replacement(target, previous, mode);
+  const fd = fs.openSync(path, 'w');
+  return directSink(fd, () => fs.closeSync(fd));
+}
+
+/** Returns the path that is no link, which need not exist, or the number of the descriptor of this process that `path` names. */
+function followLinks(path: string): string | number {
+  let current = path;
+  for (let links = 0; links <= MAX_LINKS; links++) {
+    const folder = fs.realpathSync.native(dirname(current));
+    current = join(folder, basename(current));
+    const found = fs.lstatSync(current, { throwIfNoEntry: false });
+    if (found !== undefined && listsOwnDescriptors(folder)) return Number(basename(current));
+    if (found?.isSymbolicLink() !== true) return current;
+    const link = fs.readlinkSync(current);
+    current = isAbsolute(link) ? link : `${folder}/${link}`;
+  }
+  throw new Error('too many levels of symbolic links');
+}
+
+function listsOwnDescriptors(folder: string): boolean {
+  return ['/dev/fd', '/proc/self/fd'].some((list) => fs.existsSync(list) && fs.realpathSync.native(list) === folder);
+}
+
+function directSink(fd: number, close: () => void): Sink {
+  return { fd, commit: () => undefined, close };
+}
+
+class Replacement implements Sink {
+  private readonly target: string;
+  private readonly mode: number | undefined;
+  private readonly previous: fs.Stats | undefined;
+  private readonly temporary: string;
+  private readonly isBesideTarget: boolean;
+  readonly fd: number;
+  private readonly cancelCleanup: () => void;
+  /** A copy into the target has failed, so the temporary file is the only complete one. */
+  private keepsTemporary = false;
+
+  constructor(target: string, previous: fs.Stats | undefined, mode: number | undefined) {
+    if (previous !== undefined && mode === undefined) fs.accessSync(target, fs.constants.W_OK);
+    this.target = target;
+    this.previous = previous;
+    this.mode = mode;
+    this.isBesideTarget = previous === undefined || succeeds(() => fs.accessSync(dirname(target), fs.constants.W_OK));
+    const folder = this.isBesideTarget ? dirname(target) : tmpdir();
+    this.temporary = join(folder, `.dcache-${randomBytes(6).toString('hex')}.tmp`);
+    this.cancelCleanup = cleanUpOnExit(() => this.removeTemporary());
+    try {
+      // The content is never readable by more users than the finished file is.
+      this.fd = fs.openSync(this.temporary, 'wx+', previous === undefined ? (mode ?? 0o666) : 0o600);
+    } catch (error) {
+      this.cancelCleanup();
+      throw error;
+    }
+  }
+
+  commit(): void {
+    fs.fsyncSync(this.fd);
+    if (this.isBesideTarget && succeeds(() => this.rename())) return syncIfPossible(dirname(this.target));
+    this.keepsTemporary = true;
+    try {
+      this.copy();
+    } catch (error) {
+      if (error instanceof Error) error.message += ` (the new content is in ${this.temporary})`;
+      throw error;
+    }
+    this.keepsTemporary = false;
+  }
+
+  close(): void {
+    this.cancelCleanup();
+    fs.closeSync(this.fd);
+    this.removeTemporary();
+  }
+
+  private rename(): void {
+    const { previous, fd } = this;
+    if (previous !== undefined) {
+      const own = fs.fstatSync(fd);
+      if (own.uid !== previous.uid || own.gid !== previous.gid) fs.fchownSync(fd, previous.uid, previous.gid);
+      fs.fchmodSync(fd, this.mode ?? previous.mode & 0o777);
+    }
+    fs.renameSync(this.temporary, this.target);
+  }
+
+  private copy(): void {
+    const to = fs.openSync(this.target, fs.constants.O_WRONLY | fs.constants.O_CREAT, this.mode);
+    try {
+      if (this.mode !== undefined) fs.fchmodSync(to, this.mode);
+      fs.ftruncateSync(to);
+      const buffer = Buffer.allocUnsafe(COPY_BYTES);
+      for (let at = 0, count = 1; count > 0; at += count) {
+        count = fs.readSync(this.fd, buffer, 0, buffer.length, at);
+        writeAll(to, buffer.subarray(0, count));
+      }
+      fs.fsyncSync(to);
+    } finally {
+      fs.closeSync(to);
+    }
+  }
+
+  private removeTemporary(): void {
+    if (!this.keepsTemporary) fs.rmSync(this.temporary, { force: true });
+  }
+}
+
+function writeAll(fd: number, bytes: Uint8Array): void {
+  for (let at = 0; at < bytes.length;) {
+    try {
+      at += fs.writeSync(fd, bytes, at);
+    } catch (error) {
+      // Node puts the pipes of stdout and stderr into non-blocking mode.
+      if (!hasCode(error, 'EAGAIN')) throw error;
+      sleepSync(1);
+    }
+  }
+}
+
+/** False if the file system does not permit `work`; other errors are thrown. */
+function succeeds(work: () => void): boolean {
+  try {
+    work();
+    return true;
+  } catch (error) {
+    if (hasCode(error, 'EACCES', 'EPERM', 'EROFS', 'EBUSY', 'EXDEV', 'EINVAL', 'ENOTSUP')) return false;
+    throw error;
+  }
+}
+
+function hasCode(error: unknown, ...codes: readonly string[]): boolean {
+  return error instanceof Error && 'code' in error && codes.includes(String(error.code));
+}

@@ -1,0 +1,106 @@
+/** A cluster at a glance for terminals: what the page of a node shows, as far as there is room. */
+import { presentBytes, presentTime } from '../../base/amounts.js';
+import { legible } from '../../base/legible.js';
+import { presentResident } from '../../reports/resident.js';
+import type { NodeOverview, Overview } from '../../reports/status/overview.js';
+import type { Word } from '../../reports/status/words.js';
+import { fittingTable, type Cell } from './tables.js';
+
+/** Of WORDS, which says what they mean. */
+export const COLUMNS: readonly Word[] = [
+  'node',
+  'role',
+  'reads/s',
+  'writes/s',
+  'p50',
+  'p99',
+  'late by',
+  'hits',
+  'keys',
+  'memory',
+  'resident',
+  'up for',
+];
+/** What is shown where there is little room, the most important first. */
+const FIRST: readonly Word[] = ['node', 'role', 'reads/s', 'writes/s', 'p99', 'memory', 'resident', 'late by', 'hits'];
+/** Lines that are not rows of the lists: sentences, headings, the table of nodes without its nodes. */
+const OTHER_LINES = 11;
+const LEAST_ROWS = 3;
+const LONGEST_KEY = 40;
+
+/** @param room characters that a line may have. @param lines that there is room for */
+export function overviewTables(overview: Overview, room: number, lines: number): string {
+  const { nodes, findings, recovery, busiest, slow, largest, now, summary } = overview;
+  const told = findings.flatMap(({ severity, text, toDo }) => [
+    `${severity === 'problem' ? '!' : '-'} ${text}`,
+    ...toDo.map((sentence) => `    ${sentence}`),
+  ]);
+  const left = lines - nodes.length - told.length - recovery.length - OTHER_LINES;
+  const rows = Math.max(LEAST_ROWS, Math.floor(left / 3));
+  const list = (head: readonly string[], cells: readonly (readonly Cell[])[]): string =>
+    cells.length === 0 ? '' : fittingTable(head, cells.slice(0, rows), head, room);
+  return [
+    summary,
+    [...told, ...recovery].join('\n'),
+    fittingTable(COLUMNS, [...nodes.map(row), total(overview)], FIRST, room),
+    list(
+      ['busy key', 'a second', 'share'],
+      busiest.map(({ key, perSecond, share }) => [legible(key, LONGEST_KEY), rate(perSecond), percent(share)]),
+    ),
+    list(
+      ['slow request', 'took', 'at', 'node', 'key', 'ended'],
+      slow.map(({ type, ms, atMs, nodeId, key, code }) => [
+        type,
+        time(ms),
+        clock(atMs),
+        nodeId,
+        legible(key, LONGEST_KEY),
+        code,
+      ]),
+    ),
+    list(
+      ['largest found so far', 'size'],
+      largest.map(({ key, bytes }) => [legible(key, LONGEST_KEY), presentBytes(bytes)]),
+    ),
+    now.failuresPerSecond > 0 ? `${rate(now.failuresPerSecond)} requests a second fail` : '',
+  ]
+    .filter((paragraph) => paragraph !== '')
+    .join('\n\n');
+}
+
+function row({ nodeId, up, role, now, keys, bytes, residentBytes, uptimeMs }: NodeOverview): Cell[] {
+  if (!up) return [nodeId, 'down', ...new Array<string>(COLUMNS.length - 2).fill('-')];
+  const work =
+    now === undefined
+      ? new Array<string>(6).fill('-')
+      : [
+          rate(now.readsPerSecond),
+          rate(now.writesPerSecond),
+          time(now.p50Ms),
+          time(now.p99Ms),
+          time(now.lateMs),
+          percent(now.hitRate),
+        ];
+  return [nodeId, role, ...work, keys, presentBytes(bytes), presentResident(residentBytes), presentTime(uptimeMs)];
+}
+
+function total({ now, total: { keys, bytes, residentBytes } }: Overview): Cell[] {
+  const work = [
+    rate(now.readsPerSecond),
+    rate(now.writesPerSecond),
+    time(now.p50Ms),
+    time(now.p99Ms),
+    '-',
+    percent(now.hitRate),
+  ];
+  return ['total', '-', ...work, keys, presentBytes(bytes), presentResident(residentBytes), '-'];
+}
+
+const rate = (perSecond: number): string => perSecond.toFixed(perSecond > 0 && perSecond < 10 ? 1 : 0);
+const percent = (share: number | null): string => (share === null ? '-' : `${Math.round(100 * share)}%`);
+const clock = (atMs: number): string => new Date(atMs).toTimeString().slice(0, 8);
+
+function time(ms: number | null): string {
+  if (ms === null) return '-';
+  return `${ms < 10 ? ms.toFixed(1) : Math.round(ms)} ms`;
+}

@@ -1,0 +1,76 @@
+/** The state of a cluster for people: a table of nodes and one sentence. */
+import type { ClusterReport, NodeReport } from '../../reports/cluster-report.js';
+import { presentBytes, presentTime } from '../../base/amounts.js';
+import {
+  obstacles,
+  memoryLimitSentence,
+  MORE_DISK,
+  recoveryLines,
+  diskProblems,
+  savingSentence,
+  summary,
+  TAKE_NOTE,
+  undoneSentence,
+  versionSentence,
+  waitingPlaces,
+} from '../../reports/status/sentences.js';
+import { presentResident } from '../../reports/resident.js';
+import { eccTable } from './ecc-table.js';
+import { fittingTable, type Cell } from './tables.js';
+
+const COLUMNS = [
+  'node',
+  'pid',
+  'client',
+  'control',
+  'role',
+  'term',
+  'commit',
+  'applied',
+  'keys',
+  'bytes',
+  'resident',
+  'uptime',
+];
+
+/** What is shown where there is little room, the most important first. */
+const FIRST = ['node', 'role', 'keys', 'bytes', 'resident', 'uptime', 'pid', 'client'];
+
+/** @param room characters that a line may have */
+export function statusTable(report: ClusterReport, room = Infinity): string {
+  const { nodes, map } = report;
+  const table = map === undefined ? fittingTable(COLUMNS, nodes.map(row), FIRST, room) : eccTable(nodes, map, room);
+  const disks = diskProblems(report).map((lack) => `${lack}; ${MORE_DISK}`);
+  const lines = [...obstacles(report), ...recoveryLines(nodes), ...waitingPlaces(report), ...disks];
+  const undone = undoneSentence(report);
+  if (undone !== undefined) lines.push(`${undone}; ${TAKE_NOTE}`);
+  const paragraphs = [
+    table,
+    memoryLimitSentence(report),
+    lines.join('\n'),
+    summary(report),
+    savingSentence(report),
+    versionSentence(report),
+  ];
+  return paragraphs.filter((paragraph) => paragraph !== '').join('\n\n');
+}
+
+function row(node: NodeReport): Cell[] {
+  const { nodeId, clientAddress, controlAddress } = node;
+  if (!node.up) return [nodeId, '-', clientAddress || '-', controlAddress, 'down', '-', '-', '-', '-', '-', '-', '-'];
+  const { pid, role, term, commit, applied, keys, bytes, uptimeMs } = node;
+  return [
+    nodeId,
+    pid,
+    clientAddress,
+    controlAddress,
+    role,
+    term,
+    commit,
+    applied,
+    keys,
+    presentBytes(bytes),
+    presentResident(node.residentBytes),
+    presentTime(uptimeMs),
+  ];
+}

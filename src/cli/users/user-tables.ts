@@ -1,0 +1,56 @@
+/** Users in words and tables. Pure. */
+import { presentLine } from '../../base/bytes.js';
+import { DEFAULT_USER, type Role } from '../../cluster/users/users.js';
+import type { UserReport } from '../../service/cluster-admin.js';
+import { plainTable } from '../tables/tables.js';
+
+const MAY: Readonly<Record<Role, string>> = {
+  read: 'read',
+  write: 'read and write',
+  admin: 'administer the cluster, read and write',
+};
+
+export const NO_USERS_YET =
+  'There are no users: everybody may do everything. `dcache user set NAME --role admin` adds the first.';
+
+/** The keys as `--prefix` takes them. */
+export function typedPrefixes({ prefixes }: Pick<UserReport, 'prefixes'>): string[] {
+  return prefixes.map(presentLine);
+}
+
+/** As `--channel` takes them; undefined: they go by his keys. */
+export function typedChannels({ channels }: Pick<UserReport, 'channels'>): string[] | undefined {
+  return channels?.map(presentLine);
+}
+
+export function userTable(users: readonly UserReport[]): string {
+  const keys = (user: UserReport): string =>
+    user.prefixes.length === 0 ? 'all' : `${typedPrefixes(user).join('* ')}*`;
+  const ifAny = (cell: string): string[] => (users.some(({ channels }) => channels !== undefined) ? [cell] : []);
+  const channels = (user: UserReport): string => typedChannels(user)?.join(' ') ?? keys(user);
+  return plainTable(
+    ['USER', 'ROLE', 'KEYS', ...ifAny('CHANNELS'), 'SHOWS WHO HE IS BY'],
+    users.map((user) => [user.name, user.role, keys(user), ...ifAny(channels(user)), proofOf(user)]),
+  );
+}
+
+function proofOf({ passwords, needsNoPassword }: UserReport): string {
+  if (needsNoPassword) return 'nothing: it is whoever names no user';
+  if (passwords === 0) return 'a certificate';
+  return passwords === 1 ? 'a password' : `one of ${passwords} passwords`;
+}
+
+export function describePermissions(user: UserReport): string {
+  const keys = user.prefixes.length === 0 ? 'all keys' : `keys that begin with ${typedPrefixes(user).join(' or ')}`;
+  const channels = typedChannels(user)?.join(' or ');
+  return `${user.name} may ${MAY[user.role]} ${keys}${channels === undefined ? '' : `, and channels like ${channels}`}`;
+}
+
+/** What changes for those who say nothing of themselves; undefined: nothing. */
+export function anonymousAccessNote(before: readonly UserReport[], after: readonly UserReport[]): string | undefined {
+  const isOpen = (users: readonly UserReport[]): boolean =>
+    users.length === 0 || users.some(({ name, needsNoPassword }) => name === DEFAULT_USER && needsNoPassword);
+  if (after.length === 0) return 'There are no users any more: everybody may do everything.';
+  if (!isOpen(before) || isOpen(after)) return undefined;
+  return 'Clients that name no user are refused from now on. `dcache user set default --role write --no-password` lets them go on.';
+}

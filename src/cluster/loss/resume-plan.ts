@@ -1,0 +1,118 @@
+/**
+ * Who goes on with the life of a process that was stopped (docs/replication.md, I29). Pure: the map and what the Raft leader has observed in.
+ *
+ * The *heir* of a member is a newer life of its node that has read from its disk all that the member held of the group when it ended. To the
+ * others it is as if the member had only been paused. An heir gives its file up when it is put in, so that is done only when it is of use.
+ *
+ * Where there are too few of them, and journals that lack the last moments, the group goes back to these (I32). Members that have lived on are ahead
+ * of them, and leave.
+ */
+import {
+  type ClusterMap,
+  departedMembers,
+  type Group,
+  type GroupMember,
+  neededMembers,
+  shardPositionOf,
+  primaryOf,
+} from '../map/cluster-map.js';
+import { canDoWithoutFormer, departedThatMayReturn, formerAfter } from '../map/former-members.js';
+import { isUndoDue, unavailabilityOf } from './loss-plan.js';
+import type { MapCommand, Succession } from '../map/map-commands.js';
+import {
+  isAlive,
+  isSucceededBy,
+  isTakenOut,
+  leaseIsOver,
+  lives,
+  mayLeave,
+  type Observations,
+} from '../map/observations.js';
+import { successorOf, journalsToRollBackTo, runningIncarnationOf, staleMembers } from './saved-copies.js';
+
+/** As many times as a silence is borne: so long after the last heir the other nodes are waited for, who would have to learn if they came later. */
+const PATIENCE = 10;
+
+export function planResume(map: ClusterMap, group: Group, observed: Observations): MapCommand | undefined {
+  const successions = dueSuccessions(map, group, observed);
+  if (successions.length === 0) return undefined;
+  // A stale member leaves first: heirs that have resumed no longer report the copies that show it to be stale.
+  const [stale] = group.inSync.length > map.k ? staleMembers(observed, group) : [];
+  if (stale !== undefined) {
+    const mayGo = mayLeave(observed, group, map.k, stale);
+    return mayGo ? { type: 'remove', group: group.id, epoch: group.epoch, member: stale } : undefined;
+  }
+  const mayStillAnswer = displacedBy(successions, group, map.k).some(
+    (acting) => !mayLeave(observed, group, map.k, acting),
+  );
+  if (mayStillAnswer) return undefined;
+  const former = formerAfter(group, observed, successions);
+  const changesList = former.length > 0 || group.former !== undefined;
+  return { type: 'resume', group: group.id, epoch: group.epoch, successions, ...(changesList && { former }) };
+}
+
+/** Returns the acting primaries that have to let go before departed members can return to their partitions (I35 d). */
+export function primariesToDisplace(map: ClusterMap, group: Group, observed: Observations): readonly GroupMember[] {
+  return group.former === undefined ? [] : displacedBy(dueSuccessions(map, group, observed), group, map.k);
+}
+
+/** Of a group for which `isUndoDue` holds. */
+export function planUndo({ k }: ClusterMap, group: Group, observed: Observations): MapCommand | undefined {
+  const successions = journalsToRollBackTo(observed, group, k).flatMap((member) => {
+    const heir = runningIncarnationOf(observed, member);
+    return heir === undefined ? [] : [{ member, heir }];
+  });
+  const mayStillAnswer = group.inSync.some((member) => !mayLeave(observed, group, k, member));
+  if (mayStillAnswer || mayMoreCome(successions, observed)) return undefined;
+  return { type: 'undo', group: group.id, epoch: group.epoch, successions };
+}
+
+/** Whether a cold start has to leave the group alone: copies on disks are enough for it, may be, or need an operator's decision. */
+export function mayGoOnFromDisks(group: Group, k: number, observed: Observations): boolean {
+  const copies = successionsOf(group.inSync, group, observed).length + departedThatMayReturn(group, observed).length;
+  return copies >= neededMembers(group, k) || isUndoDue(group, k, observed) || staleMembers(observed, group).length > 0;
+}
+
+function dueSuccessions(map: ClusterMap, group: Group, observed: Observations): readonly Succession[] {
+  const isEnough = canDoWithoutFormer(group, map.k, observed);
+  // A departed node that the group can do without learns instead: that takes no partition from a primary in mid-request.
+  const successions = successionsOf([...group.inSync, ...(isEnough ? [] : departedMembers(group))], group, observed);
+  if (successions.length === 0) return [];
+  const leasesRun = successions.some(({ member }) => !leaseIsOver(observed, group, member));
+  if (leasesRun) return [];
+  if (isEnough) return successions;
+  if (mayMoreCome(successions, observed)) return [];
+  const living = group.inSync.filter((member) => lives(observed, member)).length;
+  const areTooFew = living + successions.length < neededMembers(group, map.k);
+  return areTooFew && !areSurvivors(map, group, observed) ? [] : successions;
+}
+
+function successionsOf(members: readonly GroupMember[], group: Group, observed: Observations): readonly Succession[] {
+  return members.flatMap((member) => {
+    const heir = successorOf(observed, group, member);
+    return heir === undefined ? [] : [{ member, heir }];
+  });
+}
+
+function displacedBy(successions: readonly Succession[], group: Group, k: number): readonly GroupMember[] {
+  return successions.flatMap(({ member }) => {
+    const position = shardPositionOf(group, member.nodeId);
+    const primary = position < k ? primaryOf(group, position) : undefined;
+    return primary === undefined || primary.nodeId === member.nodeId ? [] : [primary];
+  });
+}
+
+function mayMoreCome(successions: readonly Succession[], observed: Observations): boolean {
+  const { members, nodes, nowMs, timings } = observed;
+  if (members.every((nodeId) => isAlive(observed, nodeId))) return false;
+  const lastCameMs = Math.max(...successions.map(({ member }) => nodes.get(member.nodeId)?.sinceMs ?? 0));
+  return nowMs - lastCameMs < PATIENCE * timings.heartbeatTimeoutMs;
+}
+
+/** Whether the group is lost and will not begin empty by a cold start: whoever declares the loss keeps what the heirs have. */
+function areSurvivors({ groups, k }: ClusterMap, group: Group, observed: Observations): boolean {
+  if (unavailabilityOf(group, k, observed)?.isLost !== true) return false;
+  const isNeverSucceeded = (member: GroupMember): boolean =>
+    lives(observed, member) || (isTakenOut(observed, member.nodeId) && !isSucceededBy(observed, member));
+  return groups.some(({ inSync }) => inSync.some(isNeverSucceeded));
+}

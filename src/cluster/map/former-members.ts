@@ -1,0 +1,82 @@
+/**
+ * When the map begins and ceases to list a former member (docs/replication.md, I35). Pure.
+ *
+ * A node that hands over before it shuts down is out of sync, but its image has every committed entry until the group is written to.
+ * The list makes that known: primaries commit nothing new while it is not empty, so the first write has to clear it through Raft.
+ */
+import {
+  departedMembers,
+  formerMember,
+  type Group,
+  type GroupMember,
+  inSyncMember,
+  neededMembers,
+} from './cluster-map.js';
+import { FORMER_MEMBERS_CLUSTER_VERSION } from '../cluster-version.js';
+import type { Heartbeat } from '../leases/heartbeat.js';
+import type { MapCommand, Succession } from './map-commands.js';
+import { isSucceededBy, isTakenOut, lives, type Observations } from './observations.js';
+import { isOnDisk, reportedCopyOf } from '../loss/saved-copies.js';
+
+/** Returns the command that takes a member out which is alive and has asked to leave. */
+export function planDeparture({ id, epoch }: Group, observed: Observations, member: GroupMember): MapCommand {
+  const { nodes, removing, clusterVersion } = observed;
+  const keepsCopy =
+    clusterVersion >= FORMER_MEMBERS_CLUSTER_VERSION &&
+    nodes.get(member.nodeId)?.heartbeat.keepsCopy === true &&
+    !removing.has(member.nodeId);
+  return { type: 'remove', group: id, epoch, member, ...(keepsCopy && { keepsCopy }) };
+}
+
+/** Returns the former members after these successions. A life that has left only a shutdown image is listed (I36 a). */
+export function formerAfter(
+  group: Group,
+  observed: Observations,
+  successions: readonly Succession[],
+): readonly GroupMember[] {
+  if (observed.clusterVersion < FORMER_MEMBERS_CLUSTER_VERSION) return [];
+  return group.holders.flatMap((nodeId) => {
+    const listed = formerMember(group, nodeId) ?? [];
+    const member = successions.find((succession) => succession.member.nodeId === nodeId)?.member;
+    if (member === undefined) return listed;
+    if (reportedCopyOf(observed, group, member)?.isJournaled === false) return member;
+    return inSyncMember(group, nodeId) === undefined ? [] : listed;
+  });
+}
+
+/** Forgets all former members if a commit waits. Otherwise it forgets only those whose heirs no longer depend on the listing. */
+export function planForgetting(group: Group, k: number, observed: Observations): MapCommand | undefined {
+  const { id, epoch, former } = group;
+  if (former === undefined || !canDoWithoutFormer(group, k, observed)) return undefined;
+  const heartbeats = livingHeartbeats(group, observed);
+  const isAdopting = heartbeats.some(
+    ({ resumes, adopting }) => adopting.includes(id) || resumes.some((life) => life.group === id),
+  );
+  if (isAdopting) return undefined;
+  const isAwaited = heartbeats.some(({ commitsWaiting }) => commitsWaiting.includes(id));
+  const isReplaced = ({ nodeId }: GroupMember): boolean => heartbeats.some((heartbeat) => heartbeat.nodeId === nodeId);
+  const members = isAwaited ? former : former.filter(isReplaced);
+  return members.length === 0 ? undefined : { type: 'forget-former', group: id, epoch, members };
+}
+
+/** Whether enough members in sync are running. Otherwise the image of a former member may be what saves the group. */
+export function canDoWithoutFormer(group: Group, k: number, observed: Observations): boolean {
+  return livingHeartbeats(group, observed).length >= neededMembers(group, k);
+}
+
+/** Returns the departed members whose nodes have come back with their copies, or may still do so. */
+export function departedThatMayReturn(group: Group, observed: Observations): readonly GroupMember[] {
+  return departedMembers(group).filter((member) => mayReturn(observed, group, member));
+}
+
+/** Whether the member is running, is only silent, or has left a whole copy on the disk of its node. */
+export function mayReturn(observed: Observations, group: Group, member: GroupMember): boolean {
+  const isOver = isSucceededBy(observed, member) && !isOnDisk(observed, group, member);
+  return !isOver && !isTakenOut(observed, member.nodeId);
+}
+
+function livingHeartbeats({ inSync }: Group, observed: Observations): readonly Heartbeat[] {
+  return inSync.flatMap((member) =>
+    lives(observed, member) ? (observed.nodes.get(member.nodeId)?.heartbeat ?? []) : [],
+  );
+}

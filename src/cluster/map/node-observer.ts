@@ -1,0 +1,393 @@
+/**
+ * The Raft leader's view of the nodes, from their heartbeats: what the planner looks at, and the answers with their leases. One
+ * for each time of leading, begun when the leader knows that it leads.
+ */
+import type { Incarnation, NodeId } from '../../base/ids.js';
+import { MAX_TIMEOUT_FACTOR, AdaptiveTimeout } from '../../base/adaptive-timeout.js';
+import { type ClusterMap, EMPTY_MAP, type Group } from './cluster-map.js';
+import type { Code } from '../code-layout.js';
+import type { EccTimings } from '../leases/ecc-timings.js';
+import {
+  type GroupEpoch,
+  type UnavailableGroup,
+  type Heartbeat,
+  type HeartbeatReply,
+  sameRequests,
+} from '../leases/heartbeat.js';
+import { LeaseLedger, type LetGoRequest } from '../leases/lease-ledger.js';
+import { type LossPreview, previewLosses, unavailableGroupsOf } from '../loss/loss-plan.js';
+import type { LossPolicy } from '../loss/losses.js';
+import type { MapCommand } from './map-commands.js';
+import { planLetGo, planMapChanges } from './map-planner.js';
+import { moveReason } from '../placement/move-plan.js';
+import {
+  type HandOverRequest,
+  isAlive,
+  isSilent,
+  type LossName,
+  type NodeObservation,
+  type Observations,
+} from './observations.js';
+import { groupsByNode } from '../placement/shard-counts.js';
+import {
+  isStoppedWithOthers,
+  type NextReturn,
+  nextReturns,
+  planHandOver,
+  rememberRequest,
+  restlessGroups,
+} from '../placement/planned-hand-over.js';
+
+/** Earlier lives of one node that are remembered, so that a heartbeat of theirs that was long under way counts for nothing. */
+const MAX_EARLIER_LIVES = 16;
+
+/** Of the time between two heartbeats of a node: so long answers go by one outlook, unless there is news. Few nodes heartbeat no more often. */
+const OUTLOOK_SHARE = 0.2;
+
+/** Of which many are restless. */
+const GROUPS_A_MILLISECOND = 50;
+
+/** How long it is remembered that a node was late. */
+const REMEMBERED_MS = 60_000;
+
+export interface NodeObserverDeps {
+  readonly timings: EccTimings;
+  readonly code: Code;
+  /** Of a new cluster. */
+  readonly groupsPerNode: number;
+  readonly leadsSinceMs: number;
+  /** In which the leader leads. */
+  readonly term: number;
+  /** How many times as long as usual nodes are waited for that this leader has not heard yet: as long as they waited for it. */
+  readonly patience: number;
+  readonly lossPolicy: LossPolicy;
+  /** As Observations has it. */
+  readonly replaceAfterMs: number;
+  /** Nodes that belong to the cluster; none: it is not known. */
+  readonly members: () => readonly NodeId[];
+  readonly clusterVersion: () => number;
+}
+
+export class NodeObserver {
+  private readonly timings: EccTimings;
+  private readonly code: Code;
+  private readonly groupsPerNode: number;
+  private readonly lossPolicy: LossPolicy;
+  private readonly replaceAfterMs: number;
+  private readonly members: () => readonly NodeId[];
+  private readonly clusterVersion: () => number;
+  private readonly moves = new MoveAttempts();
+  private acceptedLosses: readonly GroupEpoch[] = [];
+  private acknowledgedLosses: readonly LossName[] = [];
+  private readonly emptying = new Set<NodeId>();
+  private readonly removing = new Set<NodeId>();
+  private readonly leadsSinceMs: number;
+  private readonly term: number;
+  private readonly ledger: LeaseLedger;
+  private readonly nodes = new Map<NodeId, NodeObservation>();
+  private readonly earlierIncarnations = new Map<NodeId, readonly Incarnation[]>();
+  private readonly patience = new Map<NodeId, AdaptiveTimeout>();
+  private readonly firstSilenceLimitMs: number;
+  private map: ClusterMap = EMPTY_MAP;
+  private held: ReadonlyMap<NodeId, readonly Group[]> = new Map();
+  private mapIndex = 0;
+  private epochsSinceMs: readonly number[] = [];
+  private asked: HandOverRequest | undefined;
+  /** Undefined when there is news. */
+  private outlook: Outlook | undefined;
+  private plannedAtMs = -Infinity;
+  private awakeSinceMs: number;
+  private lastAwakeMs: number;
+
+  constructor(deps: NodeObserverDeps) {
+    this.timings = deps.timings;
+    this.code = deps.code;
+    this.groupsPerNode = deps.groupsPerNode;
+    this.lossPolicy = deps.lossPolicy;
+    this.replaceAfterMs = deps.replaceAfterMs;
+    this.members = deps.members;
+    this.clusterVersion = deps.clusterVersion;
+    this.leadsSinceMs = deps.leadsSinceMs;
+    this.awakeSinceMs = deps.leadsSinceMs;
+    this.lastAwakeMs = deps.leadsSinceMs;
+    this.firstSilenceLimitMs = deps.timings.heartbeatTimeoutMs * deps.patience;
+    this.term = deps.term;
+    this.ledger = new LeaseLedger(deps.timings);
+  }
+
+  /**
+   * The map as it has been applied; to be called before anything else, and whenever it changes.
+   * @param index up to which Raft index the log has been applied; 0: unknown, the map being older than this leader
+   */
+  onMap(map: ClusterMap, nowMs: number, index: number): void {
+    if (map !== this.map) {
+      this.mapIndex = index;
+      this.held = groupsByNode(map);
+    }
+    this.epochsSinceMs = map.groups.map(({ id, epoch }) =>
+      this.map.groups[id]?.epoch === epoch ? (this.epochsSinceMs[id] ?? nowMs) : nowMs,
+    );
+    this.moves.onMap(this.map, map, nowMs);
+    this.map = map;
+    this.outlook = undefined;
+  }
+
+  /** Whether the heartbeat says something new that a change of the map, or an answer, may wait for. */
+  isNews(heartbeat: Heartbeat, nowMs: number): boolean {
+    const known = this.nodes.get(heartbeat.nodeId);
+    if (known?.incarnation !== heartbeat.incarnation || !sameRequests(known.heartbeat, heartbeat)) return true;
+    return nowMs - known.lastHeardMs >= known.silenceLimitMs;
+  }
+
+  /**
+   * The answer to a heartbeat; undefined to one of a process life that is over.
+   *
+   * @param quorumContactMs latest T such that a quorum has acknowledged a message sent at or after T
+   * @param lastLogIndex Raft index of the leader's last entry, committed or not. @param inProgress groups that a command in the log
+   * will change: nobody need let go of them yet
+   */
+  onHeartbeat(
+    heartbeat: Heartbeat,
+    context: {
+      readonly nowMs: number;
+      readonly quorumContactMs: number;
+      readonly lastLogIndex: number;
+      readonly inProgress: ReadonlySet<number>;
+    },
+  ): HeartbeatReply | undefined {
+    this.onAwake(context.nowMs);
+    const { nodeId, incarnation } = heartbeat;
+    const known = this.nodes.get(nodeId);
+    const earlier = this.earlierIncarnations.get(nodeId) ?? [];
+    const isOver = earlier.includes(incarnation);
+    if (isOver) return undefined;
+    const isProven = heartbeat.answeredIn === this.term;
+    if (known?.incarnation !== incarnation && !isProven && !this.isExpected(heartbeat)) {
+      // It may have been under way since before its node was started again: nothing is concluded before it has heard this answer.
+      const { sequence } = heartbeat;
+      const { lastLogIndex: mapIndex } = context;
+      const nothing = { leaseMs: 0, exceptGroups: [], letGo: [], troubles: [], handOver: [], leaveRefused: false };
+      return { ...nothing, incarnation, sequence, term: this.term, mapIndex };
+    }
+    const isNewLife = known !== undefined && known.incarnation !== incarnation;
+    if (isNewLife) this.earlierIncarnations.set(nodeId, [known.incarnation, ...earlier].slice(0, MAX_EARLIER_LIVES));
+    const isFresh = this.outlook !== undefined && context.nowMs - this.outlook.atMs < this.groupsPause;
+    if (!isFresh && this.isNews(heartbeat, context.nowMs)) this.outlook = undefined;
+    const isOvertaken = known?.incarnation === incarnation && known.heartbeat.sequence > heartbeat.sequence;
+    if (!isOvertaken) {
+      const silenceLimitMs = this.silenceLimitOf(heartbeat, context.nowMs);
+      const sinceMs = known === undefined || isNewLife ? context.nowMs : known.sinceMs;
+      this.nodes.set(nodeId, { incarnation, heartbeat, sinceMs, lastHeardMs: context.nowMs, silenceLimitMs });
+    }
+
+    const observed = this.observations(context.nowMs);
+    const { aliveNodes, troubles, returns } = this.look(observed);
+    const held = this.held.get(nodeId) ?? [];
+    const answer = this.ledger.answer(heartbeat, { ...context, aliveNodes, map: this.map, held });
+    const member = { nodeId, incarnation };
+    const asked = planHandOver(this.map, observed, member, returns);
+    const handOver = asked.filter(({ group }) => !context.inProgress.has(group));
+    if (handOver.length > 0) {
+      const together = returns.map(({ group: { id, epoch } }) => ({ group: id, epoch }));
+      this.asked = rememberRequest(this.map, observed, together.length > 0 ? together : handOver);
+    }
+    return {
+      ...answer,
+      term: this.term,
+      troubles,
+      handOver,
+      leaveRefused: isStoppedWithOthers(this.map, observed, member),
+    };
+  }
+
+  private look(observed: Observations): Outlook {
+    const { outlook, timings } = this;
+    if (outlook !== undefined && observed.nowMs - outlook.atMs < timings.heartbeatMs * OUTLOOK_SHARE) return outlook;
+    const next = outlookOf(this.map, observed);
+    this.ledger.ask(next.letGo, this.map, observed.nowMs);
+    this.outlook = next;
+    return next;
+  }
+
+  /** Milliseconds between two looks at all groups for what is new: about what a look takes, ten times over. */
+  private get groupsPause(): number {
+    return Math.floor(this.map.groups.length / GROUPS_A_MILLISECOND);
+  }
+
+  private onAwake(nowMs: number): void {
+    if (nowMs - this.lastAwakeMs >= this.timings.heartbeatTimeoutMs) this.awakeSinceMs = nowMs;
+    this.lastAwakeMs = nowMs;
+  }
+
+  /** From now on; to be asked before the heartbeat is taken note of. */
+  private silenceLimitOf({ nodeId, incarnation }: Heartbeat, nowMs: number): number {
+    const known = this.nodes.get(nodeId);
+    const usualMs = this.timings.heartbeatTimeoutMs;
+    const patience = this.patience.get(nodeId) ?? new AdaptiveTimeout(usualMs, MAX_TIMEOUT_FACTOR, REMEMBERED_MS);
+    this.patience.set(nodeId, patience);
+    if (known?.incarnation === incarnation) patience.onHeardAfter(nowMs - known.lastHeardMs, nowMs);
+    return patience.limit(nowMs);
+  }
+
+  /** The first that is heard of a node, from the life that the map knows, if it knows one. */
+  private isExpected({ nodeId, incarnation }: Heartbeat): boolean {
+    if (this.nodes.has(nodeId)) return false;
+    return this.map.groups.every(({ inSync, joining }) =>
+      [...inSync, ...joining].every((member) => member.nodeId !== nodeId || member.incarnation === incarnation),
+    );
+  }
+
+  /** Groups of which too few members are up. */
+  troubles(nowMs: number): readonly UnavailableGroup[] {
+    return unavailableGroupsOf(this.map, this.observations(nowMs));
+  }
+
+  /** What declaring the loss of the groups that are lost would do. */
+  previewLosses(nowMs: number): readonly LossPreview[] {
+    return previewLosses(this.map, this.observations(nowMs));
+  }
+
+  /** A person has given up what these groups have lost: to be declared as soon as it may be. */
+  acceptLosses(losses: readonly GroupEpoch[]): void {
+    this.acceptedLosses = losses;
+  }
+
+  /** The node is to be taken out of the cluster: its places move to others first, and none to it. */
+  beginEmptying(nodeId: NodeId): void {
+    this.emptying.add(nodeId);
+  }
+
+  /** The node is about to be taken out of the cluster: it leaves its groups, and joins none. */
+  beginRemoval(nodeId: NodeId): void {
+    this.removing.add(nodeId);
+  }
+
+  /** It is out, or stays. */
+  endRemoval(nodeId: NodeId): void {
+    this.emptying.delete(nodeId);
+    this.removing.delete(nodeId);
+  }
+
+  /** Whether the node heartbeats, or this leader is too new to know. */
+  mayBeUp(nodeId: NodeId, nowMs: number): boolean {
+    return !isSilent(this.observations(nowMs), nodeId);
+  }
+
+  /** A person has taken note of these losses. */
+  acknowledgeLosses(losses: readonly LossName[]): void {
+    this.acknowledgedLosses = losses;
+  }
+
+  /** How long to wait with a plan for what is new, so that news of many nodes share one; 0 where there are few groups. */
+  planPauseMs(nowMs: number): number {
+    return Math.max(0, Math.floor(this.groupsPause - (nowMs - this.plannedAtMs)));
+  }
+
+  /** The changes of the map that are due, each of another group or one of all. @param inProgress groups that a command in the log will change */
+  plan(nowMs: number, inProgress?: ReadonlySet<number>): readonly MapCommand[] {
+    this.onAwake(nowMs);
+    this.plannedAtMs = nowMs;
+    return planMapChanges(this.map, this.observations(nowMs), inProgress);
+  }
+
+  /** Why a place moves, for people. */
+  moveReason(move: Extract<MapCommand, { readonly type: 'begin-move' }>, nowMs: number): string {
+    return moveReason(this.map, this.observations(nowMs), move);
+  }
+
+  observations(nowMs: number): Observations {
+    return {
+      nowMs,
+      leadsSinceMs: this.leadsSinceMs,
+      awakeSinceMs: this.awakeSinceMs,
+      firstSilenceLimitMs: this.firstSilenceLimitMs,
+      nodes: this.nodes,
+      epochsSinceMs: this.epochsSinceMs,
+      mapIndex: this.mapIndex,
+      leases: this.ledger.leases(nowMs),
+      overdue: this.ledger.overdue,
+      asked: this.asked,
+      timings: this.timings,
+      code: this.code,
+      groupsPerNode: this.groupsPerNode,
+      members: this.members(),
+      clusterVersion: this.clusterVersion(),
+      replaceAfterMs: this.replaceAfterMs,
+      movesBarredUntilMs: this.moves.barredUntilMs,
+      emptying: this.emptying,
+      removing: this.removing,
+      lossPolicy: this.lossPolicy,
+      acceptedLosses: this.acceptedLosses,
+      acknowledgedLosses: this.acknowledgedLosses,
+    };
+  }
+}
+
+interface Outlook {
+  /** When it was found out. */
+  readonly atMs: number;
+  readonly letGo: readonly LetGoRequest[];
+  readonly aliveNodes: ReadonlySet<NodeId>;
+  readonly troubles: readonly UnavailableGroup[];
+  readonly returns: readonly NextReturn[];
+}
+
+/**
+ * What the Raft leader's answers to heartbeats have in common: found out once for all nodes, not at each heartbeat, since it takes a look at
+ * every group. Pure.
+ */
+function outlookOf(map: ClusterMap, observed: Observations): Outlook {
+  const restless = restlessGroups(map, observed);
+  return {
+    atMs: observed.nowMs,
+    letGo: planLetGo(map, observed, restless),
+    aliveNodes: new Set([...observed.nodes.keys()].filter((nodeId) => isAlive(observed, nodeId))),
+    troubles: unavailableGroupsOf(map, observed, restless),
+    returns: nextReturns(map, observed),
+  };
+}
+
+const FIRST_PAUSE_MS = 2_000;
+const LONGEST_PAUSE_MS = 600_000;
+
+/**
+ * Nodes to which a place did not get: no other one moves there for a while, longer each time, or a link that is slow would have the same bytes
+ * sent for ever. Forgotten with the leader who remembers it, and with the next move that succeeds.
+ */
+export class MoveAttempts {
+  private readonly failures = new Map<NodeId, number>();
+  private readonly untilMs = new Map<NodeId, number>();
+
+  /** By node, until when no place moves there. */
+  get barredUntilMs(): ReadonlyMap<NodeId, number> {
+    return this.untilMs;
+  }
+
+  onMap(before: ClusterMap, after: ClusterMap, nowMs: number): void {
+    for (const group of after.groups) {
+      const old = before.groups[group.id];
+      if (old === undefined || old === group) continue;
+      for (const { nodeId, takes, joinIndex } of old.joining) {
+        if (takes === undefined || group.joining.some((learner) => learner.joinIndex === joinIndex)) continue;
+        // By I17 the first that goes missing ends a move, whoever it goes to.
+        const isWhole = group.inSync.length === group.holders.length;
+        if (isWhole) this.onEnd(nodeId, hasPlace(group, nodeId), nowMs);
+      }
+    }
+  }
+
+  private onEnd(nodeId: NodeId, hasSucceeded: boolean, nowMs: number): void {
+    if (hasSucceeded) {
+      this.failures.delete(nodeId);
+      this.untilMs.delete(nodeId);
+      return;
+    }
+    const failures = (this.failures.get(nodeId) ?? 0) + 1;
+    this.failures.set(nodeId, failures);
+    this.untilMs.set(nodeId, nowMs + Math.min(FIRST_PAUSE_MS * 2 ** (failures - 1), LONGEST_PAUSE_MS));
+  }
+}
+
+function hasPlace({ holders }: Group, nodeId: NodeId): boolean {
+  return holders.includes(nodeId);
+}

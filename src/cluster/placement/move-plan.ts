@@ -1,0 +1,349 @@
+/**
+ * Which place moves next, so that every zone and every node has its places (docs/replication.md, I17 to I19). Pure, and asked last: whoever is
+ * missing comes back first, and a move is never urgent.
+ *
+ * The cost of a layout is lowest when the holders of each group are spread evenly over zones and then, which never outweighs that, data places,
+ * parity places and both together over nodes, each place with its weight: it is the sum of the squares of what nodes bear.
+ * A move is planned only if it lowers the cost by so much at least ({@link LEAST_GAIN}). The cost cannot fall for ever: so the planner comes to
+ * rest (I19), as long as the weights stay.
+ */
+import type { NodeId } from '../../base/ids.js';
+import { type ClusterMap, type Group, shardPositionOf } from '../map/cluster-map.js';
+import { PLACEMENT_CLUSTER_VERSION } from '../cluster-version.js';
+import { sortedNodeIds } from '../default-layout.js';
+import type { MapCommand } from '../map/map-commands.js';
+import { isAlive, isQuiet, type Observations } from '../map/observations.js';
+import { mayTakeShards, shardPositionsHeld, shardCapacity } from './shard-counts.js';
+import { countInZone, zoneNumbers, zonesOf } from './zones.js';
+
+/** What it is worth that a zone has a holder less of a group that another one gets: more than any evenness over nodes. */
+const ZONE_GAIN = 1e9;
+/** What it is worth to empty a node: more than all that. */
+const EMPTIED_GAIN = 1e14;
+/** Of a move, a unit of weight: what one place more or less makes, where all are alike. */
+const LEAST_GAIN = 2;
+
+/** What a node bears. */
+interface Burden {
+  readonly places: number;
+  /** Weights of its data places, and of its parity places. */
+  readonly data: number;
+  readonly parity: number;
+}
+const NO_BURDEN: Burden = { places: 0, data: 0, parity: 0 };
+
+const SORTS = ['data', 'parity'] as const;
+type Sort = (typeof SORTS)[number];
+
+/** Who may take a place. */
+interface Taker {
+  readonly nodeId: NodeId;
+  readonly slope: number;
+}
+
+/** Of one zone, who bears least first; never empty. */
+interface ZoneTakers {
+  readonly zone: number;
+  readonly takers: readonly [Taker, ...Taker[]];
+}
+
+/** By zone, the one with whoever bears least first. */
+type Takers = Readonly<Record<Sort, readonly ZoneTakers[]>>;
+
+/** Who holds places: its zone, its slopes, and what it is worth that it has one less, whatever its weight. */
+interface Giver extends Record<Sort, number> {
+  readonly zone: number;
+  readonly emptied: number;
+}
+const NOBODY: Giver = { zone: -1, data: 0, parity: 0, emptied: 0 };
+
+/** What is read of a group. */
+type Placed = Pick<Group, 'id' | 'holders' | 'joining'>;
+
+interface Move<G extends Placed> {
+  readonly group: G;
+  readonly position: number;
+  readonly to: NodeId;
+  /** By how much it lowers the cost. */
+  readonly gain: number;
+}
+
+/** Undefined while nothing should move, or not now. To be asked while no group is about to change. */
+export function planMove(map: ClusterMap, observed: Observations): MapCommand | undefined {
+  if (observed.clusterVersion < PLACEMENT_CLUSTER_VERSION || isQuiet(observed)) return undefined;
+  const busy = busyNodes(map);
+  const best = bestMove(map, observed, {
+    mayLose: (nodeId) => isAlive(observed, nodeId) && !busy.has(nodeId),
+    mayGet: (nodeId, places) => !busy.has(nodeId) && mayTake(observed, nodeId, places),
+    weightOf: positionWeights(map, observed),
+  });
+  if (best === undefined) return undefined;
+  const { group, position, to: nodeId } = best;
+  const incarnation = observed.nodes.get(nodeId)?.incarnation;
+  if (incarnation === undefined) return undefined;
+  return { type: 'begin-move', group: group.id, epoch: group.epoch, position, member: { nodeId, incarnation } };
+}
+
+/** Why a place moves there, for people. */
+export function moveReason(
+  map: ClusterMap,
+  observed: Observations,
+  { group: id, position, member: { nodeId: to } }: Extract<MapCommand, { readonly type: 'begin-move' }>,
+): string {
+  const holders = map.groups[id]?.holders ?? [];
+  const from = holders[position];
+  if (from === undefined) return 'its holder is gone';
+  if (observed.emptying.has(from)) return `${from} is to be removed`;
+  const zoneOf = zonesOf(observed);
+  const [zone, other] = [zoneOf(from), zoneOf(to)];
+  const [here, there] = [countInZone(holders, zone, zoneOf), countInZone(holders, other, zoneOf)];
+  if (zone !== other && here > there + 1)
+    return `${here} holders of the group are in zone ${zone}, ${there} in ${other}`;
+  const burdens = burdensOf(map.groups, map.k, positionWeights(map, observed));
+  const [more, less] = [from, to]
+    .map((nodeId) => burdens.get(nodeId) ?? NO_BURDEN)
+    .map(({ data, parity }) => data + parity);
+  return `${from} bears as much as ${more} usual places, ${to} ${less}`;
+}
+
+/** Groups that are yet to be created, with all moves made that would follow at once. */
+export function withMovesMade(
+  groups: readonly (readonly NodeId[])[],
+  k: number,
+  observed: Observations,
+): readonly (readonly NodeId[])[] {
+  if (observed.clusterVersion < PLACEMENT_CLUSTER_VERSION) return groups;
+  let placed: readonly Placed[] = groups.map((holders, id) => ({ id, holders, joining: [] }));
+  const who: Movers = {
+    mayLose: () => true,
+    mayGet: (nodeId, places) => hasSpace(observed, nodeId, places) && mayTakeShards(observed, nodeId),
+    weightOf: ALL_ALIKE,
+  };
+  // As many as there are places are more than enough; what is left would move later.
+  for (let left = groups.flat().length; left > 0; left--) {
+    const best = bestMove({ k, groups: placed }, observed, who);
+    if (best === undefined) break;
+    const { group, position, to } = best;
+    placed = placed.with(group.id, { ...group, holders: group.holders.with(position, to) });
+  }
+  return placed.map(({ holders }) => holders);
+}
+
+interface Movers {
+  readonly mayLose: (nodeId: NodeId) => boolean;
+  /** @param places that it has */
+  readonly mayGet: (nodeId: NodeId, places: number) => boolean;
+  readonly weightOf: WeightOf;
+}
+
+function bestMove<G extends Placed>(
+  { k, groups }: { readonly k: number; readonly groups: readonly G[] },
+  observed: Observations,
+  { mayLose, mayGet, weightOf }: Movers,
+): Move<G> | undefined {
+  const burdens = burdensOf(groups, k, weightOf);
+  const zoneOfNode = zoneNumbers(observed);
+  const ready = sortedNodeIds(observed.members).filter((nodeId) => mayGet(nodeId, burdens.get(nodeId)?.places ?? 0));
+  const takers = takersOf(ready, burdens, zoneOfNode);
+  const givers = giversOf(observed, burdens, zoneOfNode);
+  let best: Move<G> | undefined;
+  for (const group of groups) {
+    const move = bestOf(group, k, { takers, givers, weightOf });
+    if (move === undefined || (best !== undefined && move.gain <= best.gain)) continue;
+    if (group.holders.every(mayLose)) best = move;
+  }
+  return best;
+}
+
+/** What it takes to empty a node. */
+export interface Emptying {
+  /** That it holds. */
+  readonly places: number;
+  /** For so many more the others have room. */
+  readonly room: number;
+}
+
+/** Undefined where its places cannot move: some group has all other nodes, or nodes of release 0.1.0 are members. */
+export function planEmptying(map: ClusterMap, observed: Observations, nodeId: NodeId): Emptying | undefined {
+  if (observed.clusterVersion < PLACEMENT_CLUSTER_VERSION || !isAlive(observed, nodeId)) return undefined;
+  const groups = map.groups.filter(({ holders }) => holders.includes(nodeId));
+  const others = observed.members.filter((other) => other !== nodeId && mayTakeShards(observed, other));
+  // Who takes another place there just now may not take this one yet, and is no reason to refuse.
+  const mayMove = groups.length > 0 && groups.every(({ holders }) => others.some((other) => !holders.includes(other)));
+  if (!mayMove) return undefined;
+  const held = shardPositionsHeld(map.groups);
+  const free = others.map((other) => Math.max(0, shardCapacity(observed, other) - (held.get(other) ?? 0)));
+  return { places: groups.length, room: free.reduce((sum, count) => sum + count, 0) };
+}
+
+function bestOf<G extends Placed>(
+  group: G,
+  k: number,
+  {
+    takers,
+    givers,
+    weightOf,
+  }: { readonly takers: Takers; readonly givers: ReadonlyMap<NodeId, Giver>; readonly weightOf: WeightOf },
+): Move<G> | undefined {
+  const from = group.holders.map((nodeId) => givers.get(nodeId) ?? NOBODY);
+  const others = from.map(({ zone }) => countIn(from, zone) - 1);
+  let best: Move<G> | undefined;
+  for (const sort of SORTS) {
+    const [first, end] = sort === 'data' ? [0, k] : [k, from.length];
+    for (const { zone, takers: ofZone } of takers[sort]) {
+      const holders = countIn(from, zone);
+      const taker = holders === 0 ? ofZone[0] : ofZone.find(({ nodeId }) => shardPositionOf(group, nodeId) < 0);
+      for (let position = first; position < end && taker !== undefined; position++) {
+        const giver = from[position] ?? NOBODY;
+        // By so much the sum of the squares of holders by zone falls, halved.
+        const evener = zone === giver.zone ? 0 : (others[position] ?? 0) - holders;
+        const weight = weightOf(group.id, position);
+        const ofNodes = weight * (giver[sort] - taker.slope - 4 * weight);
+        const gain = evener * ZONE_GAIN + giver.emptied + ofNodes;
+        if (gain < LEAST_GAIN * weight || gain <= (best?.gain ?? 0)) continue;
+        best = { group, position, to: taker.nodeId, gain };
+      }
+      // The zones that follow are no better.
+      if (holders === 0) break;
+    }
+  }
+  return best;
+}
+
+function countIn(givers: readonly Giver[], zone: number): number {
+  let count = 0;
+  for (const giver of givers) if (giver.zone === zone) count++;
+  return count;
+}
+
+/** Holders of groups in which somebody is missing or learns, and whoever learns there. */
+function busyNodes({ groups }: ClusterMap): ReadonlySet<NodeId> {
+  return new Set(
+    groups
+      .filter(({ holders, inSync, joining }) => inSync.length < holders.length || joining.length > 0)
+      .flatMap(({ holders, joining }) => [...holders, ...joining.map(({ nodeId }) => nodeId)]),
+  );
+}
+
+/** Whether a place may move to the node now. */
+function mayTake(observed: Observations, nodeId: NodeId, places: number): boolean {
+  const hasApplied = (observed.nodes.get(nodeId)?.heartbeat.mapIndex ?? 0) >= observed.mapIndex;
+  const isBarred = (observed.movesBarredUntilMs.get(nodeId) ?? 0) > observed.nowMs;
+  return hasApplied && !isBarred && hasSpace(observed, nodeId, places) && mayTakeShards(observed, nodeId);
+}
+
+function hasSpace(observed: Observations, nodeId: NodeId, places: number): boolean {
+  return shardCapacity(observed, nodeId) > places;
+}
+
+function burdensOf(groups: readonly Placed[], k: number, weightOf: WeightOf): ReadonlyMap<NodeId, Burden> {
+  const burdens = new Map<NodeId, { places: number; data: number; parity: number }>();
+  for (const { id, holders } of groups) {
+    for (const [position, nodeId] of holders.entries()) {
+      let burden = burdens.get(nodeId);
+      if (burden === undefined) burdens.set(nodeId, (burden = { ...NO_BURDEN }));
+      burden.places++;
+      burden[position < k ? 'data' : 'parity'] += weightOf(id, position);
+    }
+  }
+  return burdens;
+}
+
+function takersOf(
+  nodeIds: readonly NodeId[],
+  burdens: ReadonlyMap<NodeId, Burden>,
+  zoneOfNode: (nodeId: NodeId) => number,
+): Takers {
+  const bySlope = (sort: Sort): readonly ZoneTakers[] => {
+    const zones = new Map<number, [Taker, ...Taker[]]>();
+    const takers = nodeIds.map((nodeId) => ({ nodeId, slope: slopeOf(burdens.get(nodeId) ?? NO_BURDEN, sort) }));
+    for (const taker of takers.sort((a, b) => a.slope - b.slope)) {
+      const zone = zoneOfNode(taker.nodeId);
+      const known = zones.get(zone);
+      if (known === undefined) zones.set(zone, [taker]);
+      else known.push(taker);
+    }
+    return [...zones].map(([zone, ofZone]) => ({ zone, takers: ofZone }));
+  };
+  return { data: bySlope('data'), parity: bySlope('parity') };
+}
+
+function giversOf(
+  { emptying }: Observations,
+  burdens: ReadonlyMap<NodeId, Burden>,
+  zoneOfNode: (nodeId: NodeId) => number,
+): ReadonlyMap<NodeId, Giver> {
+  const givers = new Map<NodeId, Giver>();
+  for (const [nodeId, burden] of burdens) {
+    const emptied = emptying.has(nodeId) ? EMPTIED_GAIN : 0;
+    const [data, parity] = [slopeOf(burden, 'data'), slopeOf(burden, 'parity')];
+    givers.set(nodeId, { zone: zoneOfNode(nodeId), data, parity, emptied });
+  }
+  return givers;
+}
+
+/**
+ * A node costs the squares of what it bears in data places, in parity places and in all. So a place of weight w adds w × slope + 2 w² to the
+ * cost of who takes it, and takes w × slope - 2 w² from that of who gives it.
+ */
+function slopeOf(burden: Burden, sort: Sort): number {
+  return 2 * (burden[sort] + burden.data + burden.parity);
+}
+
+/** By group and position. */
+type WeightOf = (group: number, position: number) => number;
+
+const ALL_ALIKE: WeightOf = () => 1;
+
+/** Memory that places take on average, from which on differences matter. */
+const LEAST_PLACE_BYTES = 1024 * 1024;
+/** Processor time that nodes take on average, from which on it may be what the cluster lacks; millionths of a processor. */
+const LEAST_NODE_PROCESSOR = 200_000;
+/** Who leads a busy partition has processor time for few others, but memory for as many as anybody. */
+const MOST_FOR_PROCESSOR = 4;
+
+const LIGHT = 0.5;
+const HEAVY = 1.5;
+
+/**
+ * How much each place of a group counts when places are spread over nodes: 1, unless it takes far more or far less memory than the others, or
+ * the partition that is led there far more processor time. Keys that are spread by their hash make all places alike; a few hash tags, or one
+ * key that everybody reads, do not.
+ *
+ * Small differences count nothing, or every change of what is stored would have places move. Pure.
+ */
+export function positionWeights(
+  { k, groups }: { readonly k: number; readonly groups: readonly Pick<Group, 'id' | 'holders'>[] },
+  { nodes }: Pick<Observations, 'nodes'>,
+): WeightOf {
+  let [bytes, processor, places] = [0, 0, 0];
+  for (const { heartbeat } of nodes.values()) {
+    for (const load of heartbeat.loads) {
+      bytes += load.bytes;
+      processor += load.processor;
+      places++;
+    }
+  }
+  const usualBytes = bytes / places;
+  const usualProcessor = processor / (groups.length * k);
+  const isLarge = usualBytes >= LEAST_PLACE_BYTES;
+  const isBusy = processor / nodes.size >= LEAST_NODE_PROCESSOR;
+  if (!isLarge && !isBusy) return ALL_ALIKE;
+  const weights = groups.map(({ holders }) => holders.map(() => 1));
+  for (const [nodeId, { heartbeat }] of nodes) {
+    for (const load of heartbeat.loads) {
+      const position = groups[load.group]?.holders.indexOf(nodeId) ?? -1;
+      const ofGroup = weights[load.group];
+      if (position < 0 || ofGroup === undefined) continue;
+      const byMemory = isLarge ? load.bytes / usualBytes : 1;
+      const byProcessor = isBusy ? Math.min(load.processor / usualProcessor, MOST_FOR_PROCESSOR) : 0;
+      ofGroup[position] = rounded(Math.max(byMemory, byProcessor));
+    }
+  }
+  return (group, position) => weights[group]?.[position] ?? 1;
+}
+
+function rounded(weight: number): number {
+  if (weight >= HEAVY) return Math.round(weight);
+  return weight > LIGHT ? 1 : LIGHT;
+}

@@ -1,0 +1,314 @@
+/**
+ * This node's connection to one peer: a greeting that proves who is there, then two lanes of messages. Heartbeats and votes have a lane of their own, so
+ * that they do not wait behind entries; the heartbeats of nodes travel on it, too. Lanes are control links (control-link.ts), or streams of gRPC: to
+ * earlier releases, and where something in between passes nothing else. When anything breaks, everything is closed and begun again after a pause that grows.
+ */
+import type { Client, ClientWritableStream } from '@grpc/grpc-js';
+import { encodeControlMessage, isHeartbeatMessage, type ControlMessage } from '../../actors/control/control-message.js';
+import type { PeerAddress } from '../../actors/control/ports.js';
+import { parseAddress } from '../../base/address.js';
+import { asDcacheError, DcacheError, UnsafeAddress, type ErrorCode } from '../../base/errors.js';
+import { LIMITS } from '../../base/limits.js';
+import { CONTROL_LINKS_CLUSTER_VERSION } from '../../cluster/cluster-version.js';
+import type { NodeIdentity } from '../../cluster/membership/node-identity.js';
+import { encodePeerMessage } from '../../raft/message-codec.js';
+import type { PeerMessage } from '../../raft/messages.js';
+import type { Dialer } from '../../security/dialer.js';
+import { openChannel, whyUnsafe } from '../channel.js';
+import { type Lane, ControlSendQueue } from './control-link.js';
+import { writeControlMessage } from './control-messages.js';
+import type { RaftMessages } from '../generated/dcache/v1/raft.js';
+import { greetPeer, openMessageStream } from './peer-calls.js';
+import { fromGrpcError } from '../status.js';
+
+const HELLO_TIMEOUT_MS = 1_000;
+const TRIES_FOR_LINKS = 3;
+/** Appends beyond this many unsent bytes are dropped; Raft sends them again when the peer keeps up. */
+const MAX_UNSENT_BYTES = LIMITS.maxInflightAppendBytes + LIMITS.maxPeerMessageBytes;
+
+/** The messages of a turn can be more than one gRPC message may hold: a window of appends, then one of a large value. */
+const FRAME_BYTES = LIMITS.maxAppendBytes;
+
+/** Of a peer that cannot be reached or has gone away: nothing that it said. */
+const BROKEN_CODES: ReadonlySet<ErrorCode> = new Set([
+  'UNREACHABLE',
+  'DEADLINE_EXCEEDED',
+  'OUTCOME_UNKNOWN',
+  'SHUTTING_DOWN',
+]);
+
+/** Before a connection is made again: the pause doubles with each attempt, and is half to one and a half times as long by chance. */
+export interface PeerPauses {
+  readonly firstMs: number;
+  readonly longestMs: number;
+}
+
+export const PEER_PAUSES: PeerPauses = { firstMs: 50, longestMs: 1_000 };
+
+export interface PeerLinkListener {
+  speaker(): NodeIdentity;
+  onConnected(peer: PeerAddress): void;
+  /** The connection broke, or could not be made. */
+  onBroken(peer: PeerAddress): void;
+  onRefused(peer: PeerAddress, message: string): void;
+}
+
+interface Lanes {
+  readonly urgent: Lane;
+  readonly bulk: Lane;
+}
+
+const EMPTY_BATCH: RaftMessages = { speaker: undefined, messages: [], control: [], controlMessages: [] };
+/** Of the cluster, from which on heartbeats are protobuf. */
+const STRUCTURED_SINCE = 2;
+
+export class PeerLink {
+  readonly peer: PeerAddress;
+  private readonly listener: PeerLinkListener;
+  private readonly pauses: PeerPauses;
+  private readonly dialer: Dialer;
+  private client: Client | undefined;
+  private lanes: Lanes | undefined;
+  /** Those that are being made included. */
+  private opened: readonly Lane[] = [];
+  private linksNotMade = 0;
+  private pauseMs: number;
+  /** What the peer said when it last refused to listen; told once, however often it is tried. */
+  private refusal = '';
+  /** While this end waits to connect again. */
+  private retry: NodeJS.Timeout | undefined;
+  /** The last life of the peer for whose greeting a pause was cut short, and when. */
+  private hurried: { readonly incarnation: number; readonly atMs: number } | undefined;
+  private closed = false;
+
+  constructor(peer: PeerAddress, listener: PeerLinkListener, pauses: PeerPauses, dialer: Dialer) {
+    this.dialer = dialer;
+    this.peer = peer;
+    this.listener = listener;
+    this.pauses = pauses;
+    this.pauseMs = pauses.firstMs;
+    void this.connect();
+  }
+
+  get connected(): boolean {
+    return this.lanes !== undefined;
+  }
+
+  send(message: PeerMessage): void {
+    const { lanes } = this;
+    if (lanes === undefined) return;
+    if (isUrgent(message)) lanes.urgent.send(message);
+    else if (lanes.bulk.unsentBytes <= MAX_UNSENT_BYTES) lanes.bulk.send(message);
+  }
+
+  /** Sends a heartbeat, a reply to one, or a discovery message. */
+  sendControl(message: ControlMessage): void {
+    this.lanes?.urgent.sendControl(message);
+  }
+
+  /**
+   * That life of the peer has greeted this node, so it can be reached: the pause is over. For one life only once in the longest pause, or
+   * two ends that refuse each other's messages would drive each other on.
+   */
+  resetBackoff(incarnation: number): void {
+    if (this.retry === undefined) return;
+    const nowMs = performance.now();
+    const { hurried } = this;
+    if (hurried?.incarnation === incarnation && nowMs - hurried.atMs < this.pauses.longestMs) return;
+    this.hurried = { incarnation, atMs: nowMs };
+    this.pauseMs = this.pauses.firstMs;
+    clearTimeout(this.retry);
+    void this.connect();
+  }
+
+  close(): void {
+    this.closed = true;
+    clearTimeout(this.retry);
+    this.retry = undefined;
+    this.hangUp();
+  }
+
+  /** Never rejects. */
+  private async connect(): Promise<void> {
+    this.retry = undefined;
+    const client = openChannel(this.peer.controlAddress, LIMITS.maxPeerMessageBytes, this.dialer);
+    this.client = client;
+    try {
+      const other = await greetPeer(client, this.peer.controlAddress, this.listener.speaker(), HELLO_TIMEOUT_MS);
+      this.checkIdentity(other);
+      const knowsLinks = other.newestVersion >= CONTROL_LINKS_CLUSTER_VERSION;
+      const links = knowsLinks && this.client === client ? await this.openLinks(client) : undefined;
+      if (this.closed || this.client !== client) return;
+      this.lanes = links ?? this.openStreams(client);
+      this.pauseMs = this.pauses.firstMs;
+      this.linksNotMade = 0;
+      this.refusal = '';
+      this.listener.onConnected(this.peer);
+    } catch (error) {
+      this.onBroken(client, whyUnsafe(client, this.peer.controlAddress) ?? error);
+    }
+  }
+
+  private checkIdentity(other: NodeIdentity): void {
+    if (other.raftId === this.peer.raftId) return;
+    const { nodeId, raftId, controlAddress } = this.peer;
+    const found =
+      other.raftId === 0
+        ? `${other.nodeId} without a place in the cluster`
+        : `${other.nodeId} with raft id ${other.raftId}`;
+    throw new DcacheError(
+      'UNREACHABLE',
+      `${controlAddress} should be ${nodeId} with raft id ${raftId}, but is ${found}`,
+    );
+  }
+
+  /** Undefined: they have not come about, though the peer answers by gRPC. */
+  private async openLinks(client: Client): Promise<Lanes | undefined> {
+    const { controlAddress } = this.peer;
+    const address = parseAddress(controlAddress);
+    if (address === undefined) return undefined;
+    const open = (): ControlSendQueue => new ControlSendQueue(address, this.listener.speaker(), this.dialer);
+    const lanes = { urgent: open(), bulk: open() };
+    const links = Object.values(lanes);
+    this.opened = links;
+    await Promise.all(links.map(({ made }) => made));
+    if (links.every(({ isOpen }) => isOpen)) {
+      for (const link of links) link.onBroken = (cause) => this.onBroken(client, new DcacheError('UNREACHABLE', cause));
+      client.close();
+      return lanes;
+    }
+    for (const link of links) link.close();
+    // Mostly the peer has gone away meanwhile. So it takes several times in a row, and a node that was slow once is not left with streams.
+    if (++this.linksNotMade < TRIES_FOR_LINKS) throw new DcacheError('UNREACHABLE', `no link to ${controlAddress}`);
+    return undefined;
+  }
+
+  private openStreams(client: Client): Lanes {
+    const speaker = (): NodeIdentity => this.listener.speaker();
+    const open = (): Lane => new StreamLane(client, speaker, (error) => this.onBroken(client, error));
+    const lanes = { urgent: open(), bulk: open() };
+    this.opened = Object.values(lanes);
+    return lanes;
+  }
+
+  /** @param client the connection that broke; an older one than the present is of no interest any more. */
+  private onBroken(client: Client, error: unknown): void {
+    if (this.closed || this.client !== client) return;
+    this.hangUp();
+    const { code, message } =
+      error instanceof DcacheError ? error : asDcacheError(fromGrpcError(error, this.peer.nodeId));
+    // One that starts or stops may end a connection as well, but not again and again.
+    const isUnsafe = error instanceof UnsafeAddress && this.pauseMs >= this.pauses.longestMs;
+    const refused = !BROKEN_CODES.has(code) || isUnsafe;
+    if (refused && message !== this.refusal) {
+      this.refusal = message;
+      this.listener.onRefused(this.peer, message);
+    }
+    this.listener.onBroken(this.peer);
+    this.retry = setTimeout(() => void this.connect(), this.pauseMs * (0.5 + Math.random()));
+    this.pauseMs = Math.min(this.pauses.longestMs, this.pauseMs * 2);
+  }
+
+  /**
+   * Often called when one stream has been reset, which is while nghttp2 handles what it has read. A stream cancelled then and
+   * there can send Node's HTTP/2 into an endless loop (a peer that was paused and continued did), so they are cancelled later.
+   */
+  private hangUp(): void {
+    const { client, opened } = this;
+    this.client = undefined;
+    this.lanes = undefined;
+    this.opened = [];
+    setImmediate(() => {
+      for (const lane of opened) lane.close();
+      client?.close();
+    });
+  }
+}
+
+/** All messages of a turn travel in one message of gRPC, or a few when they are large. */
+class StreamLane implements Lane {
+  unsentBytes = 0;
+  private readonly stream: ClientWritableStream<RaftMessages>;
+  private readonly speaker: () => NodeIdentity;
+  private readonly messages: Uint8Array[] = [];
+  private readonly control: ControlMessage[] = [];
+
+  constructor(client: Client, speaker: () => NodeIdentity, onBroken: (error: Error) => void) {
+    this.speaker = speaker;
+    this.stream = openMessageStream(client, (error: Error | null) => {
+      onBroken(error ?? new DcacheError('UNREACHABLE', 'the peer ended the stream'));
+    });
+    this.stream.on('error', () => undefined); // the callback above is told as well
+    this.stream.write({ ...EMPTY_BATCH, speaker: speaker() });
+  }
+
+  send(message: PeerMessage): void {
+    this.flushLater();
+    const bytes = encodePeerMessage(message);
+    this.unsentBytes += bytes.length;
+    this.messages.push(bytes);
+  }
+
+  sendControl(message: ControlMessage): void {
+    this.flushLater();
+    this.control.push(message);
+  }
+
+  close(): void {
+    this.stream.cancel();
+  }
+
+  private flushLater(): void {
+    if (this.messages.length + this.control.length === 0) queueMicrotask(() => this.flush());
+  }
+
+  private flush(): void {
+    const frames = cutFrames(this.messages.splice(0));
+    for (const messages of frames.length > 0 ? frames : [[]]) {
+      const batch = { ...EMPTY_BATCH, messages, ...this.inForm(this.control.splice(0)) };
+      this.stream.write(batch, () => (this.unsentBytes -= bytesOf(messages)));
+    }
+  }
+
+  /** As all nodes of the cluster can read them. */
+  private inForm(control: readonly ControlMessage[]): Pick<RaftMessages, 'control' | 'controlMessages'> {
+    return this.speaker().clusterVersion >= STRUCTURED_SINCE
+      ? { control: [], controlMessages: control.map(writeControlMessage) }
+      : { control: control.filter(isHeartbeatMessage).map(encodeControlMessage), controlMessages: [] };
+  }
+}
+
+/** Frames of at most FRAME_BYTES, or of one message. */
+function cutFrames(messages: readonly Uint8Array[]): Uint8Array[][] {
+  const frames: Uint8Array[][] = [];
+  let bytes = Infinity;
+  for (const message of messages) {
+    bytes += message.length;
+    if (bytes > FRAME_BYTES) {
+      frames.push([]);
+      bytes = message.length;
+    }
+    frames.at(-1)?.push(message);
+  }
+  return frames;
+}
+
+function bytesOf(messages: readonly Uint8Array[]): number {
+  return messages.reduce((sum, message) => sum + message.length, 0);
+}
+
+/** Small, and worth little when late. Everything else keeps its order among itself. */
+function isUrgent(message: PeerMessage): boolean {
+  switch (message.type) {
+    case 'heartbeat':
+    case 'heartbeat-response':
+    case 'vote':
+    case 'pre-vote':
+    case 'vote-response':
+    case 'pre-vote-response':
+    case 'timeout-now':
+      return true;
+    default:
+      return false;
+  }
+}

@@ -1,0 +1,163 @@
+/**
+ * Takes requests to the nodes that lead: small ones over a forwarding link, everything else over a Session, which costs several
+ * times the processor time.
+ *
+ * A node says on its Session that it takes links: in ecc mode at its data port, in raft mode at its client port; one of an older version does not, and is never sent a greeting that it would not
+ * understand. So the first requests to a node go over the Session, and so do all while there is no link. Only requests of one link keep their
+ * order: what takes the other way may overtake them.
+ */
+import type { Forwarder } from '../../actors/data/request-router.js';
+import type { DataPeer } from '../../actors/ecc/ports.js';
+import { eventLoopScheduler, type Scheduler } from '../../actors/runtime/scheduler.js';
+import { parseAddress } from '../../base/address.js';
+import type { Logger } from '../../base/log.js';
+import type { Counter, Metrics } from '../../base/metrics.js';
+import type { Caller, KvRequest } from '../../store/requests.js';
+import type { ConnectionTimings } from '../../links/data/connection.js';
+import { DEFAULT_TIMINGS } from '../../links/data/data-links.js';
+import { handshakeFrame, type LinkSelf, readHandshake, refuseHandshake } from '../../links/data/handshake.js';
+import { SessionForwarder } from './session-forwarder.js';
+import { type Dialer, PLAIN } from '../../security/dialer.js';
+import { RpcClient, type Introduction, type LinkEnd } from '../../links/forwarding/rpc-client.js';
+import { clientIntroduction } from '../../links/forwarding/client-link.js';
+import { isSmall } from '../../links/forwarding/kv-frames.js';
+
+/** From the end of a link, or a try for one, to the next. */
+const PAUSE_MS = 1_000;
+/** A link that was not used for so long is closed when another one is made: that node does not lead any more. */
+const UNUSED_MS = 30_000;
+
+/** A node without a data port. */
+interface ClientSelf extends Pick<LinkSelf, 'clusterId'> {
+  readonly clientAddress: string;
+}
+
+export interface LinkForwarderOptions {
+  readonly self: LinkSelf | ClientSelf;
+  readonly logger: Logger;
+  readonly metrics: Metrics;
+  readonly scheduler?: Scheduler;
+  readonly timings?: ConnectionTimings;
+  readonly dialer?: Dialer;
+}
+
+export class LinkForwarder implements Forwarder {
+  private readonly self: LinkSelf | ClientSelf;
+  private readonly logger: Logger;
+  private readonly scheduler: Scheduler;
+  private readonly timings: ConnectionTimings;
+  private readonly dialer: Dialer;
+  private readonly sessions: SessionForwarder;
+  /** By client address, those that are being made included. */
+  private readonly links = new Map<string, RpcClient>();
+  /** By client address: when a link may be made again. */
+  private readonly pausedUntilMs = new Map<string, number>();
+  /** Why a link was refused last, by client address; told once. */
+  private readonly refusals = new Map<string, string>();
+  private readonly byLink: Counter;
+  private readonly bySession: Counter;
+  private closed = false;
+
+  constructor({
+    self,
+    logger,
+    metrics,
+    scheduler = eventLoopScheduler,
+    timings = DEFAULT_TIMINGS,
+    dialer = PLAIN,
+  }: LinkForwarderOptions) {
+    this.self = self;
+    this.logger = logger;
+    this.scheduler = scheduler;
+    this.timings = timings;
+    this.dialer = dialer;
+    this.sessions = new SessionForwarder(() => self.clusterId(), dialer);
+    this.byLink = metrics.counter('forwardedRequests', { way: 'link' });
+    this.bySession = metrics.counter('forwardedRequests', { way: 'session' });
+  }
+
+  forward(clientAddress: string, request: KvRequest, timeoutMs: number, caller: Caller): void {
+    const link = this.links.get(clientAddress);
+    if (link?.isReady === true && isSmall(request)) {
+      this.byLink.add();
+      return link.ask(request, timeoutMs, caller);
+    }
+    if (link === undefined) this.maybeLink(clientAddress);
+    this.forwardBySession(clientAddress, request, timeoutMs, caller);
+  }
+
+  prepare(clientAddress: string): void {
+    this.sessions.prepare(clientAddress);
+  }
+
+  close(): void {
+    this.closed = true;
+    for (const link of this.links.values()) link.close();
+    this.sessions.close();
+  }
+
+  private forwardBySession(clientAddress: string, request: KvRequest, timeoutMs: number, caller: Caller): void {
+    this.bySession.add();
+    this.sessions.forward(clientAddress, request, timeoutMs, caller);
+  }
+
+  private maybeLink(clientAddress: string): void {
+    const nowMs = this.scheduler.nowMs();
+    if (nowMs < (this.pausedUntilMs.get(clientAddress) ?? 0)) return;
+    const door = this.endpointOf(clientAddress);
+    const address = parseAddress(door?.address ?? '');
+    if (door === undefined || address === undefined || this.closed) return;
+    const { introduction } = door;
+    for (const link of this.links.values()) if (link.lastUsedMs < nowMs - UNUSED_MS) link.close();
+    const link = new RpcClient(address, {
+      introduction,
+      scheduler: this.scheduler,
+      timings: this.timings,
+      dialer: this.dialer,
+      askBySession: (request, timeoutMs, caller) => {
+        this.forwardBySession(clientAddress, request, timeoutMs, caller);
+      },
+      onOver: (end) => {
+        this.links.delete(clientAddress);
+        this.pausedUntilMs.set(clientAddress, this.scheduler.nowMs() + PAUSE_MS);
+        this.note(clientAddress, introduction.name, end);
+      },
+    });
+    this.links.set(clientAddress, link);
+  }
+
+  /** Where that node takes links; undefined: it has not said so. */
+  private endpointOf(address: string): { readonly address: string; readonly introduction: Introduction } | undefined {
+    const { self, sessions } = this;
+    if ('clientAddress' in self) {
+      const guest = { clusterId: self.clusterId(), authorization: '', address: self.clientAddress };
+      return sessions.takesLinks(address) ? { address, introduction: clientIntroduction(address, guest) } : undefined;
+    }
+    const peer = sessions.linkPeer(address);
+    return peer && { address: peer.dataAddress, introduction: this.introductionTo(self, peer) };
+  }
+
+  private introductionTo(self: LinkSelf, { nodeId, dataAddress }: DataPeer): Introduction {
+    return {
+      name: nodeId,
+      greeting: handshakeFrame(self, nodeId, 'forwarding'),
+      type: 'forwarding',
+      refuse: (answer) => {
+        const greeting = readHandshake(answer);
+        if (greeting.nodeId === nodeId) return refuseHandshake(self, greeting);
+        return { reason: 'node', message: `${dataAddress} should be ${nodeId}, but is ${greeting.nodeId}` };
+      },
+    };
+  }
+
+  private note(clientAddress: string, peer: string, { type, cause }: LinkEnd): void {
+    const fields = { peer, cause };
+    if (type === 'ended') this.logger.info(fields, 'a forwarding link has ended');
+    else if (type === 'not-made') this.logger.debug(fields, 'a forwarding link cannot be made');
+    else if (type === 'fault') this.logger.warn(fields, 'a forwarding link was given up');
+    else if (cause !== this.refusals.get(clientAddress)) {
+      this.refusals.set(clientAddress, cause);
+      this.logger.warn(fields, 'a forwarding link was refused');
+    }
+  }
+}

@@ -1,0 +1,293 @@
+/**
+ * The server's end of a Session stream: batches of requests in, batches of replies out, in any order. Replies that are
+ * ready in the same turn of the event loop leave together. While the client does not take replies, no requests are read.
+ * The topology goes ahead of everything, and out again whenever it has changed. Large values come and go in pieces
+ * (session-uploads.ts, session-replies.ts); what is small does not wait for them.
+ *
+ * A node that stops says so in its last message, after the replies to everything that it has accepted. So the client knows of
+ * each request whether it is done, also of those that were on their way: they are never looked at.
+ */
+import { EventEmitter } from 'node:events';
+import type { Http2Session } from 'node:http2';
+import type { Server, ServerDuplexStream } from '@grpc/grpc-js';
+import type { DataPeer } from '../../actors/ecc/ports.js';
+import { requestTimeout, type RpcServer } from '../../actors/rpc-server.js';
+import { asDcacheError, DcacheError } from '../../base/errors.js';
+import { LIMITS } from '../../base/limits.js';
+import { errorFields, type Logger } from '../../base/log.js';
+import { NODE_AUTH_CONTEXT, type AuthContext } from '../../service/access.js';
+import type { KvAnswer } from '../../service/ask.js';
+import { type KvRequest, pinning, releaseReply } from '../../store/requests.js';
+import { SessionRequest, type SessionResponse, type KvRequest as WireKvRequest } from '../generated/dcache/v1/kv.js';
+import { writeError } from './kv-replies.js';
+import { readRequest } from './kv-requests.js';
+import { decodeRequest } from '../service-definition.js';
+import { EMPTY_RESPONSE, SessionReplies } from './session-replies.js';
+import { hasCountedValue, type LargeValueBudgets, SessionUploads } from './session-uploads.js';
+import { toGrpcStatus } from '../status.js';
+
+type Call = ServerDuplexStream<Buffer, SessionResponse>;
+
+export interface SessionServerDeps {
+  readonly call: Call;
+  readonly service: RpcServer;
+  /** Of the node. */
+  readonly budgets: LargeValueBudgets;
+  /** Where this node takes forwarding links, if it does. */
+  readonly linkPeer: DataPeer | undefined;
+  readonly authContext: AuthContext;
+  readonly logger: Logger;
+}
+
+/** A request with what there is to know about it. */
+interface Work {
+  readonly id: number;
+  readonly request: KvRequest;
+  readonly forwarded: boolean;
+  readonly timeoutMs: number;
+  readonly startedAtMs: number;
+  /** Gives back the memory of its value. */
+  readonly release?: () => void;
+}
+
+export class SessionServer {
+  private readonly deps: SessionServerDeps;
+  private readonly replies: SessionReplies;
+  private readonly uploads: SessionUploads;
+  private topologyDue = true;
+  private readonly forgetTopology: () => void;
+  /** The client takes large values in pieces. */
+  private takesPieces = false;
+  /** The cluster that the client means, as its first message has said; empty for any. */
+  private clusterId = '';
+  private open = 0;
+  /** Pages with values under way, and those that wait for them. */
+  private scans = 0;
+  private readonly waitingScans: Work[] = [];
+  private inputEnded = false;
+  private shuttingDown = false;
+  private closed = false;
+  private asksItself = false;
+
+  /** Serves the call until either end closes it. */
+  constructor(deps: SessionServerDeps) {
+    this.deps = deps;
+    const { call, authContext, service, budgets, linkPeer, logger } = deps;
+    this.replies = new SessionReplies(
+      call,
+      () => this.takeTopology(),
+      () => this.onFlushed(),
+      linkPeer && { nodeId: linkPeer.nodeId, address: linkPeer.dataAddress },
+    );
+    this.uploads = new SessionUploads({
+      budgets,
+      check: (request, valueBytes) => service.check(authContext, request, valueBytes),
+      onGrant: (id) => this.replies.addGrant(id),
+      onWhole: ({ id, request, forwarded, timeLeftMs, release }) => {
+        const work = { id, request, forwarded, timeoutMs: timeLeftMs, release };
+        void this.serve({ ...work, startedAtMs: performance.now() });
+      },
+      onRefused: (id, error) => this.refuseUncounted(id, 'set', error, performance.now()),
+    });
+    this.forgetTopology = service.topology.listen(() => {
+      this.topologyDue = true;
+      this.replies.flushLater();
+    });
+    this.replies.flushLater();
+    call.on('data', (bytes: Buffer) => {
+      this.onBatch(bytes);
+      if (this.open > LIMITS.maxRequestsInFlight / 2) call.pause();
+    });
+    call.on('end', () => {
+      this.inputEnded = true;
+      this.maybeEnd();
+    });
+    call.on('cancelled', () => this.close());
+    call.on('error', (error) => {
+      logger.debug(errorFields(error), 'a session broke');
+      this.close();
+    });
+  }
+
+  get authContext(): AuthContext {
+    return this.deps.authContext;
+  }
+
+  /** Other nodes forward what they are asked, and ask for nothing themselves. */
+  get isOfClient(): boolean {
+    return this.asksItself && !this.deps.authContext.isNode;
+  }
+
+  /** Answers what has been accepted, accepts nothing more, and ends the session. */
+  shutDown(): void {
+    this.shuttingDown = true;
+    // Their values will not be whole: they are definitely not done, as the last message says.
+    this.uploads.dropAll();
+    this.maybeEnd();
+  }
+
+  /** A batch that cannot be understood ends the session: nobody knows which requests were in it. */
+  private onBatch(bytes: Buffer): void {
+    if (this.closed) return;
+    try {
+      const batch = decodeRequest(SessionRequest, bytes);
+      if (batch.clusterId !== '') this.clusterId = batch.clusterId;
+      this.deps.service.checkCluster(this.clusterId);
+      this.takesPieces ||= batch.takesPieces;
+      for (const id of batch.grants) this.replies.onGranted(id);
+      for (const { id, givenUp } of batch.pieces) if (givenUp) this.forget(id);
+      // He says who he is with each session that he opens.
+      if (this.deps.authContext.mustComeAgain) this.shutDown();
+      if (this.shuttingDown) return;
+      for (const request of batch.requests) this.onRequest(request);
+      for (const { id, data, givenUp } of batch.pieces) if (!givenUp) this.uploads.onPiece(id, data);
+    } catch (error) {
+      this.close();
+      this.deps.call.emit('error', toGrpcStatus(error));
+    }
+  }
+
+  private onRequest({ id, request: wire, timeoutMs: askedMs, forwarded, valueBytes }: WireKvRequest): void {
+    const rpc = wire?.$case ?? 'unknown';
+    const startedAtMs = performance.now();
+    const timeoutMs = requestTimeout(askedMs);
+    this.asksItself ||= !forwarded;
+    try {
+      this.deps.service.checkFounded(this.clusterId);
+      if (forwarded && !this.deps.authContext.mayForward)
+        throw new DcacheError('NOT_ALLOWED', 'only nodes of this cluster forward requests');
+      this.deps.authContext.checkConnection(forwarded);
+      const request = readRequest(wire);
+      if (valueBytes > 0) this.uploads.announce(id, request, valueBytes, timeoutMs, forwarded);
+      else if (hasCountedValue(request)) this.uploads.addWhole(id, request, timeoutMs, forwarded);
+      else {
+        // A client that takes pieces is sent a large value straight from the store.
+        const asked = this.takesPieces && request.type === 'get' ? pinning(request) : request;
+        this.maybeServe({ id, request: asked, forwarded, timeoutMs, startedAtMs });
+      }
+    } catch (error) {
+      this.refuseUncounted(id, rpc, asDcacheError(error), startedAtMs);
+    }
+  }
+
+  /** Pages with values wait for one another, since each may come with a copy of a large one. */
+  private maybeServe(work: Work): void {
+    if (work.request.type !== 'scan' || !work.request.withValues) void this.serve(work);
+    else if (this.scans < LIMITS.maxScansPerSession) void this.serveScan(work);
+    else this.waitingScans.push(work);
+  }
+
+  private async serveScan(work: Work): Promise<void> {
+    this.scans++;
+    await this.serve(work);
+    this.scans--;
+    const next = this.waitingScans.shift();
+    if (next !== undefined && !this.closed) void this.serveScan(next);
+  }
+
+  /** Never rejects: whatever goes wrong is the reply. */
+  private serve(work: Work): Promise<void> {
+    const { id, request, forwarded, timeoutMs, release } = work;
+    this.open++;
+    return this.deps.service
+      .execute(forwarded ? NODE_AUTH_CONTEXT : this.deps.authContext, request, timeoutMs, forwarded)
+      .then(
+        (reply) => {
+          this.open--;
+          release?.();
+          this.answer(work, reply);
+        },
+        (error: unknown) => {
+          this.open--;
+          release?.();
+          this.refuse(id, asDcacheError(error));
+        },
+      );
+  }
+
+  private answer({ id, startedAtMs, timeoutMs }: Work, reply: KvAnswer): void {
+    if (this.closed) releaseReply(reply);
+    else this.replies.add(id, reply, this.takesPieces, Math.max(0, startedAtMs + timeoutMs - performance.now()));
+  }
+
+  /** Of a request that the service has not seen. */
+  private refuseUncounted(id: number, rpc: string, error: DcacheError, startedAtMs: number): void {
+    this.deps.service.counts.onAnswered(rpc, error.code, startedAtMs);
+    this.refuse(id, error);
+  }
+
+  private refuse(id: number, error: DcacheError): void {
+    if (!this.closed) this.replies.addError(id, writeError(error));
+  }
+
+  private forget(id: number): void {
+    this.uploads.drop(id);
+    this.replies.drop(id);
+  }
+
+  private onFlushed(): void {
+    const { call } = this.deps;
+    if (this.replies.isBlocked) call.pause();
+    const mayReadOn = !this.replies.isBlocked && this.open <= LIMITS.maxRequestsInFlight / 4;
+    if (mayReadOn && call.isPaused()) call.resume();
+    this.maybeEnd();
+  }
+
+  private takeTopology(): SessionResponse['topology'] {
+    if (!this.topologyDue) return undefined;
+    this.topologyDue = false;
+    const topology = this.deps.service.topology.current;
+    return {
+      ...topology,
+      nodes: [...topology.nodes],
+      primaries: [...topology.primaries],
+      lossGenerations: [...topology.lossGenerations],
+    };
+  }
+
+  private maybeEnd(): void {
+    const ending = this.inputEnded || this.shuttingDown;
+    if (this.closed || !ending || this.open + this.waitingScans.length > 0 || !this.replies.isEmpty) return;
+    this.close();
+    const { call } = this.deps;
+    if (this.shuttingDown) call.write({ ...EMPTY_RESPONSE, closing: true });
+    call.end();
+  }
+
+  private close(): void {
+    this.closed = true;
+    this.uploads.dropAll();
+    this.replies.close();
+    this.forgetTopology();
+  }
+}
+
+/** What the other end may send before this one has taken it. HTTP/2's own 64 KiB means a frame back for every few batches of replies. */
+export const WINDOW_BYTES = 1024 * 1024;
+
+const isObject = (value: unknown): value is object => typeof value === 'object' && value !== null;
+
+/**
+ * How much clients may send before this end has taken it. grpc-js heeds `grpc-node.flow_control_window` on the client's side only
+ * (grpc-node, pull request 3058), so that a server takes 64 KiB a round trip: half a minute for 64 MiB on a busy machine.
+ * Until it does, the option is put where its server looks for HTTP/2 settings. These fields are private there: where a later version
+ * has moved them everything still works, with HTTP/2's own window.
+ *
+ * Window of each stream. To be called before the server is bound.
+ */
+export function widenStreamWindows(server: Server): void {
+  const options: unknown = Reflect.get(server, 'commonServerOptions');
+  if (!isObject(options)) return;
+  const settings: unknown = Reflect.get(options, 'settings');
+  Reflect.set(options, 'settings', { ...(isObject(settings) ? settings : {}), initialWindowSize: WINDOW_BYTES });
+}
+
+/** Window of each connection, which all of its streams share. To be called when the server is bound. */
+export function widenConnectionWindows(server: Server): void {
+  const listeners: unknown = Reflect.get(server, 'http2Servers');
+  if (!(listeners instanceof Map)) return;
+  for (const listener of listeners.keys()) {
+    if (!(listener instanceof EventEmitter)) continue;
+    listener.on('session', (session: Http2Session) => session.setLocalWindowSize(WINDOW_BYTES));
+  }
+}

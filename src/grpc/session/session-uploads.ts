@@ -1,0 +1,201 @@
+/**
+ * Large values on their way from one client: announced with their requests, granted as far as the budgets of the session and the
+ * node allow, oldest first, put together from pieces, and then handed on with their requests. Smaller ones that came whole are handed
+ * on under the same budgets. Nothing is done of a request whose
+ * value is not whole: when the client gives it up, dies or is too slow, what came of it is dropped.
+ */
+import { DcacheError } from '../../base/errors.js';
+import { LIMITS } from '../../base/limits.js';
+import type { KvRequest } from '../../store/requests.js';
+import { ByteBudget } from '../../links/byte-budget.js';
+import { IncomingValues } from './value-pieces.js';
+
+/** What a node may hold of values on their way in (LIMITS.maxLargeBytesInFlight). Shared by its sessions. */
+export class LargeValueBudgets {
+  readonly fromClients = new ByteBudget(LIMITS.maxLargeBytesInFlight);
+  readonly fromNodes = new ByteBudget(LIMITS.maxLargeBytesInFlight);
+  /** For values that came whole. */
+  readonly wholeFromClients = new ByteBudget(LIMITS.maxWholeBytesInFlight);
+  readonly wholeFromNodes = new ByteBudget(LIMITS.maxWholeBytesInFlight);
+  /** Of those that wait for their turn. */
+  waitingBytes = 0;
+}
+
+/** A request whose value is whole. */
+export interface WholeUpload {
+  readonly id: number;
+  readonly request: KvRequest;
+  readonly forwarded: boolean;
+  /** Of the request's time, from now. */
+  readonly timeLeftMs: number;
+  /** To be called when the request is over and its value not needed any more. */
+  readonly release: () => void;
+}
+
+export interface SessionUploadsDeps {
+  readonly budgets: LargeValueBudgets;
+  /** Throws a DcacheError for a request that cannot be, with a value of so many bytes. */
+  check(request: KvRequest, valueBytes: number): void;
+  /** The value of that request may be sent. */
+  onGrant(id: number): void;
+  onWhole(upload: WholeUpload): void;
+  /** The request is definitely not done. */
+  onRefused(id: number, error: DcacheError): void;
+}
+
+type ValueRequest = Extract<KvRequest, { type: 'set' | 'append' }>;
+
+/** While it is worked on, a value is there in several copies: in the log, on its way to other nodes and to the disk. */
+const COUNTED_BYTES = 32 * 1024;
+
+/** Whether the value of a request that came whole counts like one that comes in pieces. */
+export function hasCountedValue(request: KvRequest): request is ValueRequest {
+  return (request.type === 'set' || request.type === 'append') && request.value.length > COUNTED_BYTES;
+}
+
+interface Upload {
+  readonly request: ValueRequest;
+  readonly forwarded: boolean;
+  readonly deadlineMs: number;
+  readonly timer: NodeJS.Timeout;
+  release: () => void;
+  /** It is handed on, refused or dropped. */
+  onForgotten: () => void;
+  isGranted: boolean;
+}
+
+export class SessionUploads {
+  private readonly deps: SessionUploadsDeps;
+  private readonly sessionBudget = new ByteBudget(LIMITS.maxLargeBytesPerSession);
+  private readonly uploads = new Map<number, Upload>();
+  private readonly incoming = new IncomingValues();
+
+  constructor(deps: SessionUploadsDeps) {
+    this.deps = deps;
+  }
+
+  get count(): number {
+    return this.uploads.size;
+  }
+
+  /**
+   * @param request without its value, which is still to come and of `valueBytes`.
+   * @throws DcacheError when it can be refused at once.
+   */
+  announce(id: number, request: KvRequest, valueBytes: number, timeoutMs: number, forwarded: boolean): void {
+    if (request.type !== 'set' && request.type !== 'append') {
+      throw new DcacheError('INVALID_ARGUMENT', `a ${request.type} has no value that could follow`);
+    }
+    if (request.value.length > 0)
+      throw new DcacheError('INVALID_ARGUMENT', 'a value that follows is not in its request');
+    this.deps.check(request, valueBytes);
+    if (this.uploads.size >= LIMITS.maxAnnouncedValues) {
+      throw new DcacheError(
+        'OVERLOADED',
+        `${this.uploads.size} values of this session wait to be sent, the limit is ${LIMITS.maxAnnouncedValues}; wait for some of them`,
+      );
+    }
+    const upload = this.begin(id, request, timeoutMs, forwarded);
+    this.reserve(upload, valueBytes, () => {
+      this.incoming.expect(id, valueBytes);
+      this.deps.onGrant(id);
+    });
+  }
+
+  /** Hands on a request with its value when there is memory to work on it, perhaps at once. @throws DcacheError OVERLOADED */
+  addWhole(id: number, request: ValueRequest, timeoutMs: number, forwarded: boolean): void {
+    const { budgets } = this.deps;
+    const { value } = request;
+    if (budgets.waitingBytes + value.length > LIMITS.maxRequestBytesInFlight) {
+      throw new DcacheError(
+        'OVERLOADED',
+        `values of ${budgets.waitingBytes} bytes wait on this node, the limit is ${LIMITS.maxRequestBytesInFlight}; send again a little later`,
+      );
+    }
+    const upload = this.begin(id, request, timeoutMs, forwarded);
+    budgets.waitingBytes += value.length;
+    upload.onForgotten = () => (budgets.waitingBytes -= value.length);
+    const budget = forwarded ? budgets.wholeFromNodes : budgets.wholeFromClients;
+    upload.release = budget.take(value.length, () => this.finish(id, upload, value));
+  }
+
+  /** @throws DcacheError INVALID_ARGUMENT for a piece that nobody has granted, or that is too long. */
+  onPiece(id: number, data: Uint8Array): void {
+    const upload = this.uploads.get(id);
+    if (upload === undefined) return; // refused or given up meanwhile
+    if (!upload.isGranted) throw new DcacheError('INVALID_ARGUMENT', `the value of request ${id} is not granted yet`);
+    const value = this.incoming.add(id, data);
+    if (value !== undefined) this.finish(id, upload, value);
+  }
+
+  /** The client has given the request up. */
+  drop(id: number): void {
+    const upload = this.uploads.get(id);
+    if (upload === undefined) return;
+    this.forget(id, upload);
+    upload.release();
+  }
+
+  dropAll(): void {
+    for (const id of [...this.uploads.keys()]) this.drop(id);
+  }
+
+  private begin(id: number, request: ValueRequest, timeoutMs: number, forwarded: boolean): Upload {
+    if (this.uploads.has(id)) throw new DcacheError('INVALID_ARGUMENT', `the request id ${id} is used twice`);
+    const timer = setTimeout(() => this.onTooSlow(id, timeoutMs), timeoutMs);
+    const deadlineMs = performance.now() + timeoutMs;
+    const nothing = (): void => undefined;
+    const upload: Upload = {
+      request,
+      forwarded,
+      deadlineMs,
+      timer,
+      release: nothing,
+      onForgotten: nothing,
+      isGranted: false,
+    };
+    this.uploads.set(id, upload);
+    return upload;
+  }
+
+  private reserve(upload: Upload, bytes: number, onGranted: () => void): void {
+    const { budgets } = this.deps;
+    const nodeBudget = upload.forwarded ? budgets.fromNodes : budgets.fromClients;
+    let ofNode = (): void => undefined;
+    const ofSession = this.sessionBudget.take(bytes, () => {
+      // Still inside of `take` when there is room at once.
+      ofNode = nodeBudget.take(bytes, () => {
+        upload.isGranted = true;
+        onGranted();
+      });
+    });
+    upload.release = () => {
+      ofNode();
+      ofSession();
+    };
+  }
+
+  private finish(id: number, upload: Upload, value: Uint8Array): void {
+    this.forget(id, upload);
+    const timeLeftMs = Math.max(1, Math.floor(upload.deadlineMs - performance.now()));
+    // Asked for late: it may be granted before `reserve` has returned.
+    const release = (): void => upload.release();
+    this.deps.onWhole({ id, request: { ...upload.request, value }, forwarded: upload.forwarded, timeLeftMs, release });
+  }
+
+  private onTooSlow(id: number, timeoutMs: number): void {
+    const isGranted = this.uploads.get(id)?.isGranted === true;
+    this.drop(id);
+    const what = isGranted
+      ? `the value had not come within ${timeoutMs} ms`
+      : `there was no memory for the value within ${timeoutMs} ms: too many large values are under way`;
+    this.deps.onRefused(id, new DcacheError('OVERLOADED', `${what}; nothing is done, send it again with more time`));
+  }
+
+  private forget(id: number, upload: Upload): void {
+    clearTimeout(upload.timer);
+    this.uploads.delete(id);
+    upload.onForgotten();
+    this.incoming.drop(id);
+  }
+}

@@ -1,0 +1,79 @@
+/** A client of our own library on its link: what it listens to, and may publish. */
+import { DcacheError } from '../../base/errors.js';
+import type { AuthContext } from '../../service/access.js';
+import type { Connected } from '../../reports/activity/connected-clients.js';
+import type { Connection, ConnectionListener } from '../data/connection.js';
+import { PubSubResponder } from './responder.js';
+import type { Message, Subject, Subscriber } from './channels.js';
+import { MAX_PAYLOAD_BYTES } from './peer-link.js';
+import type { PubSub } from './pubsub.js';
+import type { Answer, Question } from './questions.js';
+import { mayUseChannel } from './rights.js';
+
+const DONE: Answer = { numbers: [], names: [] };
+
+interface Listening extends Subscriber {
+  readonly subject: Subject;
+  readonly name: Uint8Array;
+}
+
+/** Returns who hears what comes next on the connection. */
+export function linkSubscriberOf(pubSub: PubSub, connection: Connection, authContext: AuthContext): ConnectionListener {
+  /** By the number of the question that has begun it. */
+  const listening = new Map<number, Listening>();
+
+  const requireName = (name: Uint8Array, subject?: Subject): void => {
+    if (mayUseChannel(authContext, name, subject)) return;
+    throw new DcacheError('NOT_ALLOWED', `the user may not use the channel "${Buffer.from(name).toString()}"`);
+  };
+
+  const listen = async (number: number, subject: Subject, view: Uint8Array): Promise<Answer> => {
+    authContext.may('read');
+    requireName(view, subject);
+    const name = Uint8Array.from(view);
+    const onMessage = (message: Message): void => {
+      if (mayUseChannel(authContext, message.channel)) end.tell(number, message);
+    };
+    const one = { subject, name, onMessage };
+    listening.set(number, one);
+    await pubSub.subscribe(subject, [name], one);
+    return DONE;
+  };
+
+  const stop = (number: number): void => {
+    const one = listening.get(number);
+    if (one !== undefined) pubSub.unsubscribe(one.subject, [one.name], one);
+    listening.delete(number);
+  };
+
+  const answer = (question: Question, number: number): Answer | Promise<Answer> => {
+    if (question.type === 'listen') return listen(number, question.subject, question.name);
+    if (question.type === 'unlisten') {
+      stop(question.number);
+      return DONE;
+    }
+    if (question.type !== 'publish') throw new DcacheError('NOT_ALLOWED', 'only nodes of this cluster ask that');
+    const { isSharded, channel, data } = question;
+    authContext.may('write');
+    requireName(channel);
+    return pubSub.publish(isSharded, channel, data).then((receivers) => ({ numbers: [receivers], names: [] }));
+  };
+
+  const describe = (): Connected => {
+    const { from, user } = authContext;
+    return { from, protocol: 'gRPC', user: user?.name ?? '', listening: Number(listening.size > 0) };
+  };
+  pubSub.guests.set(connection, describe);
+  // Nobody unknown has the node keep memory for him.
+  if (authContext.isFree() || authContext.user !== undefined) connection.maxPayloadBytes = MAX_PAYLOAD_BYTES;
+
+  const end = new PubSubResponder({
+    connection,
+    answer,
+    onClosed: () => {
+      pubSub.guests.delete(connection);
+      for (const number of [...listening.keys()]) stop(number);
+    },
+  });
+  return end;
+}

@@ -1,0 +1,99 @@
+/** What tools ask about users in the words of Redis' ACL. Users are made and changed by `dcache user`. */
+import { hasRole, type User } from '../../cluster/users/users.js';
+import { arg, CommandError, NO_KEYS, word, type Command } from '../exec/command.js';
+import { CATEGORIES, categoriesOf } from '../exec/command-rows.js';
+import type { RedisClient } from '../server/redis-client.js';
+import type { Reply } from '../resp/replies.js';
+
+const CHANGED_ELSEWHERE = 'ERR users are made and changed by `dcache user set` and `dcache user remove`';
+
+/** A user without a cluster that has some: what Redis calls default, which may do everything. */
+const EVERYBODY: User = { name: 'default', role: 'admin', prefixes: [], passwords: [], needsNoPassword: true };
+
+function usersOf({ node }: RedisClient): readonly User[] {
+  const { access } = node.service;
+  return access.isOpen ? [EVERYBODY] : access.all;
+}
+
+function commandsOf(user: User): string {
+  if (hasRole(user, 'admin')) return '+@all';
+  return hasRole(user, 'write') ? '-@all +@read +@write' : '-@all +@read';
+}
+
+function keysOf({ prefixes }: User): string {
+  return prefixes.length === 0 ? '~*' : prefixes.map((prefix) => `~${Buffer.from(prefix).toString()}*`).join(' ');
+}
+
+function channelsOf(user: User): string {
+  const own = user.channels?.map((pattern) => `&${Buffer.from(pattern).toString()}`);
+  return own?.join(' ') ?? keysOf(user).replaceAll('~', '&');
+}
+
+/** As ACL LIST has it, but for the hashes of passwords: they tell nobody anything. */
+function lineOf(user: User): string {
+  const words = ['user', user.name, 'on', ...(user.needsNoPassword ? ['nopass'] : []), 'sanitize-payload'];
+  return [...words, keysOf(user), channelsOf(user), commandsOf(user)].join(' ');
+}
+
+function describe(user: User): Reply {
+  return {
+    type: 'map',
+    entries: [
+      ['flags', ['on', ...(user.needsNoPassword ? ['nopass'] : []), 'sanitize-payload']],
+      ['passwords', []],
+      ['commands', commandsOf(user)],
+      ['keys', keysOf(user)],
+      ['channels', channelsOf(user)],
+      ['selectors', []],
+    ],
+  };
+}
+
+function commandsIn(table: ReadonlyMap<string, Command>, category: string): Reply {
+  const known = CATEGORIES.find((one) => one === category);
+  if (known === undefined) throw new CommandError(`ERR Unknown category '${category}'`);
+  return [...table.values()].filter((command) => categoriesOf(command).includes(known)).map(({ name }) => name);
+}
+
+function acl(table: ReadonlyMap<string, Command>, client: RedisClient, args: readonly Buffer[]): Reply {
+  const { authContext } = client;
+  const subcommand = word(args, 0);
+  const name = args[1]?.toString() ?? '';
+  switch (subcommand) {
+    case 'whoami':
+      return client.userName;
+    case 'cat':
+      return args.length === 1 ? [...CATEGORIES] : commandsIn(table, name.toLowerCase());
+    case 'users':
+      authContext.may('admin');
+      return usersOf(client).map((user) => user.name);
+    case 'list':
+      authContext.may('admin');
+      return usersOf(client).map(lineOf);
+    case 'getuser': {
+      // Everybody may look at himself.
+      if (name !== client.userName) authContext.may('admin');
+      const user = usersOf(client).find((one) => one.name === name);
+      return user === undefined ? null : describe(user);
+    }
+    case 'setuser':
+    case 'deluser':
+    case 'load':
+    case 'save':
+      throw new CommandError(CHANGED_ELSEWHERE);
+    default:
+      throw new CommandError(`ERR unknown subcommand '${arg(args, 0).toString()}'. Try ACL HELP.`);
+  }
+}
+
+/** @param table all commands, this one included */
+export function aclCommands(table: ReadonlyMap<string, Command>): readonly Command[] {
+  return [
+    {
+      ...{ name: 'acl', arity: -2, flags: ['loading', 'stale'], keys: NO_KEYS, group: 'server', since: '6.0.0' },
+      usage: 'WHOAMI | USERS | LIST | GETUSER username | CAT [category]',
+      summary: 'Users and what they may do. They are changed by `dcache user`',
+      run: (client, args) => acl(table, client, args),
+    },
+  ];
+}

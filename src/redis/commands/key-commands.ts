@@ -1,0 +1,288 @@
+/** Commands for keys, whatever their values are, and for all of them together. */
+import { EMPTY_BYTES } from '../../base/bytes.js';
+import { LIMITS } from '../../base/limits.js';
+import { partitionNumber, slotOf } from '../../cluster/slots.js';
+import { ALL_DATABASES, FIRST_TOGETHER, markOf } from '../../store/databases.js';
+import { COLLECTIONS } from '../../store/collection.js';
+import { ALWAYS, FOREVER, type Lifetime, type LifetimeCondition } from '../../store/requests.js';
+import {
+  ALL_KEYS,
+  arg,
+  CommandError,
+  endOf,
+  int64,
+  integer,
+  lifetimeAfter,
+  MAX_INT64,
+  NO_KEYS,
+  syntaxError,
+  word,
+  type Command,
+  type CommandFlag,
+} from '../exec/command.js';
+import { literalPrefix, matchesGlob } from '../../base/glob.js';
+import { StringList } from '../resp/large-replies.js';
+import { ask, askEach, type Plan } from '../exec/plan.js';
+import { toCommand, type CommandRow } from '../exec/planned-command.js';
+import type { RedisClient } from '../server/redis-client.js';
+import { OK, type Reply } from '../resp/replies.js';
+
+const READ: readonly CommandFlag[] = ['readonly', 'fast'];
+const WRITE: readonly CommandFlag[] = ['write', 'fast'];
+const DEFAULT_COUNT = 10;
+const EVERYTHING = Buffer.from('*');
+
+const remove = (keys: readonly Buffer[]): Plan =>
+  askEach(
+    keys.map((key) => ({ type: 'delete', key, condition: ALWAYS })),
+    (answers) => answers.filter(({ deleted }) => deleted).length,
+  );
+
+const countExisting = (keys: readonly Buffer[]): Plan =>
+  askEach(
+    keys.map((key) => ({ type: 'inspect', key })),
+    (answers) => answers.filter(({ found }) => found).length,
+  );
+
+const CONDITIONS: ReadonlyMap<string, LifetimeCondition> = new Map([
+  ['nx', 'none'],
+  ['xx', 'some'],
+  ['gt', 'longer'],
+  ['lt', 'shorter'],
+]);
+
+function lifetimeConditions(options: readonly Buffer[]): readonly LifetimeCondition[] {
+  const conditions = options.map((option, i) => {
+    const condition = CONDITIONS.get(word(options, i));
+    if (condition === undefined) throw new CommandError(`ERR Unsupported option ${option.toString()}`);
+    return condition;
+  });
+  if (conditions.includes('none') && conditions.some((condition) => condition !== 'none')) {
+    throw new CommandError('ERR NX and XX, GT or LT options at the same time are not compatible');
+  }
+  if (conditions.includes('longer') && conditions.includes('shorter')) {
+    throw new CommandError('ERR GT and LT options at the same time are not compatible');
+  }
+  return conditions;
+}
+
+/** @param unitMs of the number given. @param isAbsolute it counts from 1970 */
+function expiry(command: string, unitMs: bigint, isAbsolute: boolean) {
+  return (args: readonly Buffer[]): Plan => {
+    const conditions = lifetimeConditions(args.slice(2));
+    const ms = int64(arg(args, 1)) * unitMs;
+    const most = MAX_INT64 - (isAbsolute ? 0n : BigInt(Date.now()));
+    if (ms > most || ms < -MAX_INT64 - 1n) throw new CommandError(`ERR invalid expire time in '${command}' command`);
+    const lifetime: Lifetime =
+      isAbsolute || ms <= 0n ? { type: 'until', atMs: endOf(isAbsolute ? ms : 0n) } : lifetimeAfter(ms);
+    const request = { type: 'expire', key: arg(args, 0), lifetime, conditions } as const;
+    return ask(request, ({ applied }) => (applied ? 1 : 0));
+  };
+}
+
+/** -2: no such key, -1: it lives for ever. */
+function lifetime(toReply: (times: { ttlMs: number; expiresAtMs: number }) => number) {
+  return (args: readonly Buffer[]): Plan =>
+    ask({ type: 'inspect', key: arg(args, 0) }, ({ found, ttlMs, expiresAtMs }) => {
+      if (!found) return -2;
+      return ttlMs === null || expiresAtMs === null ? -1 : toReply({ ttlMs, expiresAtMs });
+    });
+}
+
+async function scan(client: RedisClient, args: readonly Buffer[]): Promise<Reply> {
+  const cursorText = arg(args, 0).toString('latin1');
+  if (!/^\d{1,20}$/.test(cursorText)) throw new CommandError('ERR invalid cursor');
+  let pattern: Buffer = EVERYTHING;
+  let count = DEFAULT_COUNT;
+  let type: string | undefined;
+  for (let i = 1; i < args.length; i += 2) {
+    const option = word(args, i);
+    if (option === 'match') pattern = arg(args, i + 1);
+    else if (option === 'type') type = word(args, i + 1);
+    else if (option === 'count') {
+      count = integer(arg(args, i + 1));
+      if (count < 1) throw syntaxError();
+    } else throw syntaxError();
+  }
+  const isKnown = type === undefined || type === 'string' || COLLECTIONS.some((known) => known === type);
+  if (!isKnown) return ['0', []];
+  const limit = Math.min(count, LIMITS.maxScanPage);
+  const { database } = client;
+  const { entries, next } = await client.requests.alone(() => {
+    return client.scanFrom(database, Number(cursorText), literalPrefix(pattern), limit);
+  });
+  const wanted = entries.filter((entry) => {
+    const found = entry.isHash === true ? (entry.of ?? 'hash') : 'string';
+    return (type === undefined || found === type) && matchesGlob(pattern, entry.key);
+  });
+  return [String(next), wanted.map(({ key }) => key)];
+}
+
+function keys(client: RedisClient, args: readonly Buffer[]): Promise<Reply> {
+  const pattern = arg(args, 0);
+  const { database } = client;
+  return client.requests.alone(async () => {
+    const found = new StringList();
+    let bytes = 0;
+    for await (const key of client.keys(database, literalPrefix(pattern))) {
+      if (!matchesGlob(pattern, key)) continue;
+      found.add(key);
+      bytes += key.length;
+      if (bytes > LIMITS.maxRedisKeysReplyBytes) {
+        throw new CommandError(`ERR the names have more than ${LIMITS.maxRedisKeysReplyBytes} bytes; use SCAN`);
+      }
+    }
+    return found.reply;
+  });
+}
+
+/** From a place at random on, and from the beginning where there is none behind it. */
+function randomKey(client: RedisClient): Promise<Reply> {
+  const { database, node } = client;
+  const { service } = node;
+  const partitions = Math.max(1, service.topology.current.primaries.length);
+  // Where all keys are in one partition, any other would lead to its first key.
+  const isTogether = database >= FIRST_TOGETHER;
+  const first = isTogether ? partitionNumber(slotOf(markOf(database)), partitions) : 0;
+  const place = (first + Math.random() * (isTogether ? 1 : partitions)) * 2 ** 32;
+  return client.requests.alone(async () => {
+    for (const start of [1 + Math.floor(place), 0]) {
+      let from = start;
+      do {
+        const { entries, next } = await client.scanFrom(database, from, EMPTY_BYTES, 1);
+        if (entries[0] !== undefined) return entries[0].key;
+        from = next;
+      } while (from !== 0);
+    }
+    return null;
+  });
+}
+
+function count(client: RedisClient): Promise<Reply> {
+  const { database } = client;
+  return client.requests.alone(async () => (await client.countKeys())[database] ?? 0);
+}
+
+function flush(databaseOf: (client: RedisClient) => number) {
+  return async (client: RedisClient, args: readonly Buffer[]): Promise<Reply> => {
+    const isKnown = args.length === 0 || (args.length === 1 && ['async', 'sync'].includes(word(args, 0)));
+    if (!isKnown) throw syntaxError();
+    // Earlier releases know one database, and no number of it.
+    const database = client.node.service.hasDatabases ? databaseOf(client) : 0;
+    await client.requests.execute({ type: 'flush', ...(database === 0 ? {} : { database }) });
+    return OK;
+  };
+}
+
+const EXPIRE_USAGE = '[NX | XX | GT | LT]';
+
+const ROWS: readonly CommandRow[] = [
+  {
+    ...{ name: 'del', arity: -2, flags: ['write'], keys: ALL_KEYS, since: '1.0.0', usage: 'key [key ...]' },
+    summary: 'Deletes keys and tells how many there were',
+    plan: remove,
+  },
+  {
+    ...{ name: 'unlink', arity: -2, flags: WRITE, keys: ALL_KEYS, since: '4.0.0', usage: 'key [key ...]' },
+    summary: 'The same as DEL',
+    plan: remove,
+  },
+  {
+    ...{ name: 'exists', arity: -2, flags: READ, keys: ALL_KEYS, since: '1.0.0', usage: 'key [key ...]' },
+    summary: 'How many of the keys exist; one that is named twice counts twice',
+    plan: countExisting,
+  },
+  {
+    ...{ name: 'touch', arity: -2, flags: READ, keys: ALL_KEYS, since: '3.2.1', usage: 'key [key ...]' },
+    summary: 'The same as EXISTS',
+    plan: countExisting,
+  },
+  {
+    ...{ name: 'type', arity: 2, flags: READ, since: '1.0.0', usage: 'key' },
+    summary: 'string, hash, set, zset or list, or none for a key that does not exist',
+    plan: (args) =>
+      ask({ type: 'inspect', key: arg(args, 0) }, ({ found, fieldCount, of = 'hash' }) => ({
+        type: 'status',
+        text: !found ? 'none' : fieldCount === undefined ? 'string' : of,
+      })),
+  },
+  {
+    ...{ name: 'expire', arity: -3, flags: WRITE, since: '1.0.0', usage: `key seconds ${EXPIRE_USAGE}` },
+    summary: 'Ends a key after some seconds',
+    plan: expiry('expire', 1000n, false),
+  },
+  {
+    ...{ name: 'pexpire', arity: -3, flags: WRITE, since: '2.6.0', usage: `key milliseconds ${EXPIRE_USAGE}` },
+    summary: 'Ends a key after some milliseconds',
+    plan: expiry('pexpire', 1n, false),
+  },
+  {
+    ...{ name: 'expireat', arity: -3, flags: WRITE, since: '1.2.0', usage: `key unix-time-seconds ${EXPIRE_USAGE}` },
+    summary: 'Ends a key at a time in seconds since 1970',
+    plan: expiry('expireat', 1000n, true),
+  },
+  {
+    ...{ name: 'pexpireat', arity: -3, flags: WRITE, since: '2.6.0' },
+    usage: `key unix-time-milliseconds ${EXPIRE_USAGE}`,
+    summary: 'Ends a key at a time in milliseconds since 1970',
+    plan: expiry('pexpireat', 1n, true),
+  },
+  {
+    ...{ name: 'persist', arity: 2, flags: WRITE, since: '2.2.0', usage: 'key' },
+    summary: 'Lets a key live for ever',
+    plan: (args) => ask({ type: 'expire', key: arg(args, 0), lifetime: FOREVER }, ({ changed }) => (changed ? 1 : 0)),
+  },
+  {
+    ...{ name: 'ttl', arity: 2, flags: READ, since: '1.0.0', usage: 'key' },
+    summary: 'Seconds until a key ends; -1: never, -2: there is no such key',
+    plan: lifetime(({ ttlMs }) => Math.floor((ttlMs + 500) / 1000)),
+  },
+  {
+    ...{ name: 'pttl', arity: 2, flags: READ, since: '2.6.0', usage: 'key' },
+    summary: 'Milliseconds until a key ends; -1: never, -2: there is no such key',
+    plan: lifetime(({ ttlMs }) => ttlMs),
+  },
+  {
+    ...{ name: 'expiretime', arity: 2, flags: READ, since: '7.0.0', usage: 'key' },
+    summary: 'When a key ends, in seconds since 1970; -1: never, -2: there is no such key',
+    plan: lifetime(({ expiresAtMs }) => Math.floor((expiresAtMs + 500) / 1000)),
+  },
+  {
+    ...{ name: 'pexpiretime', arity: 2, flags: READ, since: '7.0.0', usage: 'key' },
+    summary: 'When a key ends, in milliseconds since 1970; -1: never, -2: there is no such key',
+    plan: lifetime(({ expiresAtMs }) => expiresAtMs),
+  },
+  {
+    ...{ name: 'scan', arity: -2, flags: ['readonly'], keys: NO_KEYS, since: '2.8.0' },
+    usage: 'cursor [MATCH pattern] [COUNT count] [TYPE type]',
+    summary: 'Some of the names, and where the next ones begin; a page may be empty before the last',
+    run: scan,
+  },
+  {
+    ...{ name: 'keys', arity: 2, flags: ['readonly'], keys: NO_KEYS, since: '1.0.0', usage: 'pattern' },
+    summary: 'All names that match a pattern; SCAN holds nobody up',
+    run: keys,
+  },
+  {
+    ...{ name: 'randomkey', arity: 1, flags: ['readonly'], keys: NO_KEYS, since: '1.0.0', usage: '' },
+    summary: 'Some key',
+    run: randomKey,
+  },
+  {
+    ...{ name: 'dbsize', arity: 1, flags: READ, keys: NO_KEYS, since: '1.0.0', usage: '' },
+    summary: 'How many keys the database has; at the port for cluster clients, those that this node leads',
+    run: count,
+  },
+  {
+    ...{ name: 'flushdb', arity: -1, flags: ['write'], keys: NO_KEYS, since: '1.0.0', usage: '[ASYNC | SYNC]' },
+    summary: 'Deletes all keys of the database',
+    run: flush(({ database }) => database),
+  },
+  {
+    ...{ name: 'flushall', arity: -1, flags: ['write'], keys: NO_KEYS, since: '1.0.0', usage: '[ASYNC | SYNC]' },
+    summary: 'Deletes all keys of all databases',
+    run: flush(() => ALL_DATABASES),
+  },
+];
+
+export const KEY_COMMANDS: readonly Command[] = ROWS.map((row) => toCommand('generic', row));

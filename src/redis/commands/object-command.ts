@@ -1,0 +1,107 @@
+/** OBJECT: how Redis would keep a value, for tools that look at it. */
+import type { Collection } from '../../store/collection.js';
+import { FieldCursor } from '../../store/hashes/fields.js';
+import { readAll } from '../collections/set-commands.js';
+import { SortedSet } from '../collections/sorted-set.js';
+import { scatterGather } from '../collections/scatter-gather.js';
+import { arg, type Command, CommandError, MAX_INT64, word } from '../exec/command.js';
+import { helpOf } from '../exec/command-rows.js';
+import { asked, type CommandHandler } from '../exec/plan.js';
+import { toCommand } from '../exec/planned-command.js';
+import type { RedisClient } from '../server/redis-client.js';
+import type { Reply } from '../resp/replies.js';
+
+/** By the settings that Redis 7.0 begins with. */
+const MOST_EMBEDDED_BYTES = 44;
+const MOST_LISTED_FIELDS = 512;
+const MOST_LISTED_MEMBERS = 128;
+const MOST_LISTED_BYTES = 64;
+const MOST_INTEGERS = 512;
+/** Of a field of such a hash, with its lengths. */
+const LISTED_FIELD_BYTES = 2 * MOST_LISTED_BYTES + 2;
+
+const NO_FREQUENCY =
+  'ERR An LFU maxmemory policy is not selected, access frequency not tracked. Please note that when switching between policies at runtime LRU and LFU data will take some time to adjust.';
+
+function* look(args: readonly Buffer[]): CommandHandler {
+  const subcommand = word(args, 0);
+  if (subcommand === 'help' && args.length === 1) return helpOf(OBJECT_COMMAND);
+  if (!['encoding', 'freq', 'idletime', 'refcount'].includes(subcommand)) {
+    throw new CommandError(`ERR unknown subcommand '${arg(args, 0).toString()}'. Try OBJECT HELP.`);
+  }
+  if (args.length !== 2) throw new CommandError(`ERR wrong number of arguments for 'object|${subcommand}' command`);
+  const key = arg(args, 1);
+  const { found, valueBytes, fieldCount, of = 'hash' } = yield* asked({ type: 'inspect', key });
+  if (!found) return null;
+  switch (subcommand) {
+    case 'encoding':
+      if (fieldCount === undefined) return yield* encodingOf(key, valueBytes);
+      return yield* collectionEncodingOf(key, of, valueBytes, fieldCount);
+    case 'freq':
+      throw new CommandError(NO_FREQUENCY);
+    case 'refcount':
+      return 1;
+    default:
+      return 0;
+  }
+}
+
+function* encodingOf(key: Uint8Array, valueBytes: number): CommandHandler {
+  if (valueBytes > MOST_EMBEDDED_BYTES) return 'raw';
+  const { value } = yield* asked({ type: 'get', key });
+  return value === null ? null : isInteger(Buffer.from(value).toString('latin1')) ? 'int' : 'embstr';
+}
+
+function isInteger(text: string): boolean {
+  if (!/^(?:0|-?[1-9]\d{0,18})$/.test(text)) return false;
+  const value = BigInt(text);
+  return value <= MAX_INT64 && value >= -MAX_INT64 - 1n;
+}
+
+function* collectionEncodingOf(
+  key: Uint8Array,
+  of: Collection,
+  valueBytes: number,
+  fieldCount: number,
+): CommandHandler {
+  switch (of) {
+    case 'hash':
+      return yield* hashEncodingOf(key, valueBytes, fieldCount);
+    case 'set': {
+      const members = fieldCount > MOST_INTEGERS ? [] : yield* readAll(key);
+      const areIntegers = members.every((member) => isInteger(Buffer.from(member).toString('latin1')));
+      return members.length > 0 && areIntegers ? 'intset' : 'hashtable';
+    }
+    case 'zset': {
+      const set = yield* SortedSet.open(key);
+      if (set.count > MOST_LISTED_MEMBERS) return 'skiplist';
+      const members = yield* set.slice(0, set.count);
+      return members.some(({ member }) => member.length > MOST_LISTED_BYTES) ? 'skiplist' : 'listpack';
+    }
+    default:
+      return of === 'list' ? 'quicklist' : of;
+  }
+}
+
+function* hashEncodingOf(key: Uint8Array, valueBytes: number, fieldCount: number): CommandHandler {
+  if (fieldCount > MOST_LISTED_FIELDS || valueBytes > fieldCount * LISTED_FIELD_BYTES) return 'hashtable';
+  const { value } = yield* asked({ type: 'get', key, hash: { type: 'all' } });
+  if (value === null) return null;
+  const cursor = new FieldCursor(value);
+  while (cursor.next()) {
+    if (Math.max(cursor.name.length, cursor.value.length) > MOST_LISTED_BYTES) return 'hashtable';
+  }
+  return 'listpack';
+}
+
+function run({ requests, protocol }: RedisClient, args: readonly Buffer[]): Promise<Reply> {
+  return requests.change(args[1] ?? arg(args, 0), (ask) => scatterGather(ask, look(args), protocol));
+}
+
+export const OBJECT_COMMAND: Command = toCommand('generic', {
+  ...{ name: 'object', arity: -2, flags: ['readonly'], keys: [2, 2, 1], since: '2.2.3' },
+  usage: 'ENCODING key | FREQ key | IDLETIME key | REFCOUNT key',
+  summary: 'How Redis would keep the value. When and how often a key was used is not told: IDLETIME is 0, FREQ refused',
+  run,
+  handler: look,
+});

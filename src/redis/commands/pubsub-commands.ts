@@ -1,0 +1,140 @@
+/** Publish and subscribe: all nodes of the cluster are one (links/pubsub). */
+import type { Subject } from '../../links/pubsub/channels.js';
+import { arg, type Command, CommandError, type CommandFlag, NO_KEYS, word } from '../exec/command.js';
+import { matchesGlob } from '../../base/glob.js';
+import type { RedisClient } from '../server/redis-client.js';
+import type { Reply } from '../resp/replies.js';
+
+const FLAGS: readonly CommandFlag[] = ['pubsub', 'loading', 'stale'];
+const LISTENING: readonly CommandFlag[] = ['pubsub', 'noscript', 'loading', 'stale'];
+export const CHANNEL_NOT_ALLOWED =
+  'NOPERM this user has no permissions to access one of the channels used as arguments';
+
+function requireNames({ node, authContext }: RedisClient, names: readonly Buffer[], subject: Subject): void {
+  const isAllowed = names.every((name) => node.broker.mayUse(authContext, name, subject));
+  if (!isAllowed) throw new CommandError(CHANNEL_NOT_ALLOWED);
+}
+
+const begin =
+  (subject: Subject) =>
+  (client: RedisClient, names: readonly Buffer[]): Promise<Reply> => {
+    const add = (): Promise<Reply> => {
+      requireNames(client, names, subject);
+      return client.listening.add(subject, names);
+    };
+    // Clients come back as soon as a node listens again, and do not ask twice.
+    return client.authContext.mustWait ? client.node.service.access.untilKnown().then(add) : add();
+  };
+
+const end =
+  (subject: Subject) =>
+  (client: RedisClient, names: readonly Buffer[]): Reply =>
+    client.listening.remove(subject, names);
+
+/** It leaves when everything is done that its connection has written before it. */
+const publish =
+  (isSharded: boolean) =>
+  async (client: RedisClient, args: readonly Buffer[]): Promise<Reply> => {
+    const [channel, data] = [arg(args, 0), arg(args, 1)];
+    const { pubSub, service } = client.node;
+    const sent = await client.requests.alone(async () => {
+      if (client.authContext.mustWait) await service.access.untilKnown();
+      client.authContext.may('write');
+      requireNames(client, [channel], 'channel');
+      return { receivers: pubSub.publish(isSharded, channel, data) };
+    });
+    return sent.receivers;
+  };
+
+async function pubSub({ node }: RedisClient, args: readonly Buffer[]): Promise<Reply> {
+  const subcommand = word(args, 0);
+  const names = args.slice(1);
+  const subject = subcommand.startsWith('shard') ? 'shard' : 'channel';
+  switch (subcommand) {
+    case 'channels':
+    case 'shardchannels': {
+      const [pattern] = names;
+      if (names.length > 1) throw wrongArguments(subcommand);
+      const all = await node.pubSub.names(subject);
+      return pattern === undefined ? all : all.filter((name) => matchesGlob(pattern, name));
+    }
+    case 'numsub':
+    case 'shardnumsub': {
+      const counts = await node.pubSub.count(subject, names);
+      return names.flatMap((name, i) => [name, counts[i] ?? 0]);
+    }
+    case 'numpat':
+      if (names.length > 0) throw wrongArguments(subcommand);
+      return (await node.pubSub.names('pattern')).length;
+    default:
+      throw new CommandError(`ERR unknown subcommand '${arg(args, 0).toString()}'. Try PUBSUB HELP.`);
+  }
+}
+
+function wrongArguments(subcommand: string): CommandError {
+  return new CommandError(`ERR wrong number of arguments for 'pubsub|${subcommand}' command`);
+}
+
+type Row = Omit<Command, 'group' | 'keys'>;
+
+const ROWS: readonly Row[] = [
+  {
+    ...{ name: 'subscribe', arity: -2, flags: LISTENING, since: '2.0.0', usage: 'channel [channel ...]' },
+    summary: 'Listens to channels: what is published at any node is heard at all of them',
+    isBarrier: true,
+    run: begin('channel'),
+  },
+  {
+    ...{ name: 'unsubscribe', arity: -1, flags: LISTENING, since: '2.0.0', usage: '[channel [channel ...]]' },
+    summary: 'Ends that, for all channels if none is named',
+    run: end('channel'),
+  },
+  {
+    ...{ name: 'psubscribe', arity: -2, flags: LISTENING, since: '2.0.0', usage: 'pattern [pattern ...]' },
+    summary: 'Listens to all channels whose names fit a pattern',
+    isBarrier: true,
+    run: begin('pattern'),
+  },
+  {
+    ...{ name: 'punsubscribe', arity: -1, flags: LISTENING, since: '2.0.0', usage: '[pattern [pattern ...]]' },
+    summary: 'Ends that, for all patterns if none is named',
+    run: end('pattern'),
+  },
+  {
+    ...{ name: 'ssubscribe', arity: -2, flags: LISTENING, since: '7.0.0', usage: 'shardchannel [shardchannel ...]' },
+    summary: 'Listens to sharded channels, at whichever node',
+    isBarrier: true,
+    run: begin('shard'),
+  },
+  {
+    ...{
+      name: 'sunsubscribe',
+      arity: -1,
+      flags: LISTENING,
+      since: '7.0.0',
+      usage: '[shardchannel [shardchannel ...]]',
+    },
+    summary: 'Ends that, for all of them if none is named',
+    run: end('shard'),
+  },
+  {
+    ...{ name: 'publish', arity: 3, flags: [...FLAGS, 'fast'], since: '2.0.0', usage: 'channel message' },
+    summary:
+      'Tells all who listen, when what the connection has written before is done. Answers how many they are, at all nodes',
+    run: publish(false),
+  },
+  {
+    ...{ name: 'spublish', arity: 3, flags: [...FLAGS, 'fast'], since: '7.0.0', usage: 'shardchannel message' },
+    summary: 'The same for a sharded channel',
+    run: publish(true),
+  },
+  {
+    ...{ name: 'pubsub', arity: -2, flags: FLAGS, since: '2.8.0' },
+    usage:
+      'CHANNELS [pattern] | NUMSUB [channel [channel ...]] | NUMPAT | SHARDCHANNELS [pattern] | SHARDNUMSUB [shardchannel [shardchannel ...]]',
+    summary: 'Tells who listens to what, over all nodes',
+    run: pubSub,
+  },
+];
+
+export const PUBSUB_COMMANDS: readonly Command[] = ROWS.map((row) => ({ ...row, keys: NO_KEYS, group: 'pubsub' }));

@@ -1,0 +1,273 @@
+/**
+ * RENAME, RENAMENX, COPY and MOVE.
+ *
+ * Keys that are together are changed in one step, where they are. Others, large strings and large copies are copied first, and then the source is deleted if it
+ * is still as it was copied: whoever dies in between leaves both, never none.
+ */
+import { asDcacheError } from '../../base/errors.js';
+import { LIMITS } from '../../base/limits.js';
+import type { Ask, KvAnswer } from '../../service/ask.js';
+import { NOT_YET } from '../../service/old-request-emulation.js';
+import { readInPages } from '../../service/whole-collections.js';
+import { databaseOf, keyIn, nameOf } from '../../store/databases.js';
+import type { Collection } from '../../store/collection.js';
+import { eachFieldIn, type Field, fieldsIn } from '../../store/hashes/fields.js';
+import { anyIn } from '../../store/hashes/hash-answers.js';
+import { ALWAYS, type Condition, FOREVER, type KeyRequest, type Lifetime, type SeenKey } from '../../store/requests.js';
+import { putCollection } from '../collections/put-collection.js';
+import { arg, type Command, CommandError, ONE_KEY, syntaxError, word } from '../exec/command.js';
+import { executeAtomically } from '../exec/atomic-commands.js';
+import { databaseNumber, requireDatabase } from '../exec/database-number.js';
+import { joined } from '../resp/large-replies.js';
+import { Pace } from '../exec/pacing.js';
+import { asked, type CommandHandler } from '../exec/plan.js';
+import { type CommandRow, toCommand } from '../exec/planned-command.js';
+import type { RedisClient } from '../server/redis-client.js';
+import { OK, type Reply } from '../resp/replies.js';
+
+interface Transfer {
+  /** As the store knows them. */
+  readonly from: Buffer;
+  readonly to: Buffer;
+  /** The source goes. */
+  readonly moves: boolean;
+  /** Whatever is there goes. */
+  readonly replaces: boolean;
+  /** What is answered when it is done, when there is something at the target that stays, and when there is no source. May throw a CommandError. */
+  readonly toReply: (outcome: Outcome) => Reply;
+}
+
+type Outcome = 'done' | 'occupied' | 'missing';
+
+function rename(replaces: boolean) {
+  return (args: readonly Buffer[]): Transfer => ({
+    ...{ from: arg(args, 0), to: arg(args, 1), moves: true, replaces },
+    toReply(outcome) {
+      if (outcome === 'missing') throw new CommandError('ERR no such key');
+      return replaces ? OK : outcome === 'done' ? 1 : 0;
+    },
+  });
+}
+
+/** The same name in another database. */
+function moved(key: Buffer, database: number): Buffer {
+  return Buffer.from(keyIn(database, nameOf(key)));
+}
+
+const SAME = 'ERR source and destination objects are the same';
+
+function move(args: readonly Buffer[]): Transfer {
+  const from = arg(args, 0);
+  const to = moved(from, databaseNumber(arg(args, 1)));
+  if (from.equals(to)) throw new CommandError(SAME);
+  return { ...{ from, to, moves: true, replaces: false }, toReply: (outcome) => (outcome === 'done' ? 1 : 0) };
+}
+
+function copy(args: readonly Buffer[]): Transfer {
+  let replaces = false;
+  let database: number | undefined;
+  for (let i = 2; i < args.length; i++) {
+    const option = word(args, i);
+    if (option === 'replace') replaces = true;
+    else if (option === 'db' && i + 1 < args.length) {
+      database = databaseNumber(arg(args, ++i));
+    } else throw syntaxError();
+  }
+  const from = arg(args, 0);
+  const to = database === undefined ? arg(args, 1) : moved(arg(args, 1), database);
+  if (from.equals(to)) throw new CommandError(SAME);
+  return { ...{ from, to, moves: false, replaces }, toReply: (outcome) => (outcome === 'done' ? 1 : 0) };
+}
+
+/** Where the keys are at hand. */
+function* go({ from, to, moves, replaces, toReply }: Transfer): CommandHandler {
+  const source = yield* asked({ type: 'inspect', key: from });
+  if (!source.found) return toReply('missing');
+  if (from.equals(to)) return toReply(replaces ? 'done' : 'occupied');
+  if (!replaces && (yield* asked({ type: 'inspect', key: to })).found) return toReply('occupied');
+  if (moves && source.fieldCount !== undefined) {
+    yield { type: 'change-hash', key: to, change: { type: 'rename', from, of: source.of ?? 'hash' } };
+    return toReply('done');
+  }
+  const { value } = yield* asked({ type: 'get', key: from, hash: { type: 'any' } });
+  if (value === null) return toReply('missing');
+  for (const request of writesOf(to, anyIn(value), lifetimeUntil(source.expiresAtMs))) yield request;
+  if (moves) yield { type: 'delete', key: from, condition: ALWAYS };
+  return toReply('done');
+}
+
+/** Of a value that others go on changing. */
+const MOST_TRIES = 1_000;
+const BYTES_A_TRY = 16 * 1024;
+
+interface Copied {
+  /** Undefined: a string. */
+  readonly of: Collection | undefined;
+  readonly value: Uint8Array;
+}
+
+function writesOf(key: Uint8Array, { of, value }: Copied, lifetime: Lifetime): readonly KeyRequest[] {
+  if (of === undefined) return [{ type: 'set', key, value, lifetime, condition: ALWAYS, returnOld: false }];
+  return [
+    { type: 'delete', key, condition: ALWAYS },
+    { type: 'change-hash', key, change: { type: 'set', fields: fieldsIn(value), of } },
+    ...(lifetime.type === 'forever' ? [] : [{ type: 'expire', key, lifetime } as const]),
+  ];
+}
+
+function lifetimeUntil(expiresAtMs: number | null): Lifetime {
+  return expiresAtMs === null ? FOREVER : { type: 'until', atMs: expiresAtMs };
+}
+
+function run(client: RedisClient, command: string, args: readonly Buffer[], transfer: Transfer): Promise<Reply> {
+  const { service } = client.node;
+  const { from, to } = transfer;
+  if (!service.hasTransactions) throw new CommandError(`ERR ${NOT_YET}`);
+  if (databaseOf(to) !== databaseOf(from)) {
+    const refusal = command === 'move' ? 'MOVE is not allowed' : 'Copying to another database is not allowed';
+    requireDatabase(client.node, databaseOf(to), refusal);
+  }
+  const keys = [from, to];
+  return client.requests.alone(async (ask) => {
+    if (service.areTogether(keys)) {
+      const list = { watched: [], commands: [[Buffer.from(command), ...args]], readsOnly: false };
+      const answer = await executeAtomically(client, ask, keys, list);
+      if (typeof answer === 'object')
+        return { type: 'written', bytes: 'refused' in answer ? answer.refused : answer[0]! };
+    }
+    return transfer.toReply(await inSteps(ask, transfer));
+  });
+}
+
+/** One key after the other. */
+export async function inSteps(ask: Ask, { from, to, moves, replaces }: Omit<Transfer, 'toReply'>): Promise<Outcome> {
+  /** The copy, where the source has changed since it was made. */
+  let outdated: SeenKey | undefined;
+  for (let tries = 0; tries < MOST_TRIES; tries++) {
+    const source = await ask({ type: 'inspect', key: from });
+    // Somebody else has deleted it since it was copied: that came after.
+    if (source.type !== 'inspect' || !source.found) return outdated === undefined ? 'missing' : 'done';
+    if (from.equals(to)) return replaces ? 'done' : 'occupied';
+    const { version, expiresAtMs, valueBytes, fieldCount } = source;
+    const of = fieldCount === undefined ? undefined : (source.of ?? 'hash');
+    // Each try of a large one takes long.
+    if (of !== undefined) tries += Math.floor(valueBytes / BYTES_A_TRY);
+    const found =
+      of !== undefined && valueBytes > LIMITS.maxValueBytes
+        ? await readInPages(ask, from, of)
+        : await valueOf(ask, from, of);
+    if (found?.version !== version) continue;
+    const condition: Condition = replaces
+      ? ALWAYS
+      : outdated === undefined
+        ? { type: 'absent' }
+        : { type: 'version', version: outdated.version };
+    const written = await write(ask, to, of, found, expiresAtMs, condition);
+    if (written === undefined) return 'occupied';
+    if (!moves) return 'done';
+    const unchanged = [{ key: from, version, expiresAtMs }];
+    const requests = [{ type: 'delete', key: from, condition: ALWAYS } as const];
+    const deleted = await ask({ type: 'transaction', key: from, unchanged, requests });
+    if (deleted.type === 'transaction' && deleted.replies !== null) return 'done';
+    outdated = { key: to, version: written, expiresAtMs };
+  }
+  throw new CommandError(
+    'ERR the key changes faster than it can be copied; it is still there, and perhaps a copy of it',
+  );
+}
+
+/** Undefined: it is no such value any more. */
+async function valueOf(
+  ask: Ask,
+  key: Uint8Array,
+  of: Collection | undefined,
+): Promise<{ readonly value: Uint8Array; readonly version: number } | undefined> {
+  let answer: KvAnswer;
+  try {
+    answer = await ask({ type: 'get', key, pin: true, ...(of && { hash: { type: 'all', of } }) });
+  } catch (error) {
+    if (asDcacheError(error).code === 'WRONG_TYPE') return undefined;
+    throw error;
+  }
+  if (answer.type === 'get')
+    return answer.value === null ? undefined : { value: answer.value, version: answer.version };
+  if (answer.type !== 'pinned') return undefined;
+  return { value: await new Pace().through(joined(answer.value)), version: answer.version };
+}
+
+/** The version that the key has then; undefined if the condition does not hold. */
+async function write(
+  ask: Ask,
+  key: Uint8Array,
+  of: Collection | undefined,
+  copied: { readonly value: Uint8Array } | { readonly fields: readonly Field[] },
+  expiresAtMs: number | null,
+  condition: Condition,
+): Promise<number | undefined> {
+  const lifetime = lifetimeUntil(expiresAtMs);
+  if (of === undefined && 'value' in copied) {
+    const set = await ask({ type: 'set', key, value: copied.value, lifetime, condition, returnOld: false });
+    return set.type === 'set' && set.applied ? set.version : undefined;
+  }
+  const unchanged =
+    condition.type === 'always'
+      ? []
+      : [condition.type === 'version' ? { key, version: condition.version, expiresAtMs } : missing(key)];
+  const fields = 'value' in copied ? eachFieldIn(copied.value) : copied.fields;
+  return putCollection(ask, key, { of: of ?? 'hash', fields, lifetime }, unchanged);
+}
+
+function missing(key: Uint8Array): SeenKey {
+  return { key, version: 0, expiresAtMs: null };
+}
+
+type Row = Omit<CommandRow, 'run' | 'plan' | 'handler'> & {
+  readonly transfer: (args: readonly Buffer[]) => Transfer;
+};
+
+const ROWS: readonly Row[] = [
+  {
+    ...{ name: 'rename', arity: 3, flags: ['write'], since: '1.0.0', usage: 'key newkey' },
+    summary:
+      'Gives a value another key, whatever that has had: in one step for keys of one slot, but for strings above 1 MiB',
+    transfer: rename(true),
+  },
+  {
+    ...{ name: 'renamenx', arity: 3, flags: ['write', 'fast'], since: '1.0.0', usage: 'key newkey' },
+    summary: 'The same if the other key does not exist',
+    transfer: rename(false),
+  },
+  {
+    ...{ name: 'copy', arity: -3, flags: ['write', 'denyoom'], since: '6.2.0' },
+    usage: 'source destination [DB destination-db] [REPLACE]',
+    summary: 'Copies a value and its time to live to another key',
+    transfer: copy,
+  },
+  {
+    ...{ name: 'move', arity: 3, flags: ['write', 'fast'], since: '1.0.0', usage: 'key db' },
+    summary: 'Moves a key to another database, unless that has one of this name: among 0 to 7 in one step',
+    keys: ONE_KEY,
+    transfer: move,
+  },
+];
+
+/** None where the command is refused: it says so itself. */
+function keysOf(transfer: Row['transfer'], args: readonly Buffer[]): readonly Buffer[] {
+  try {
+    const { from, to } = transfer(args);
+    return [from, to];
+  } catch (error) {
+    if (error instanceof CommandError) return [];
+    throw error;
+  }
+}
+
+export const RENAME_COMMANDS: readonly Command[] = ROWS.map(({ transfer, ...row }) =>
+  toCommand('generic', {
+    keys: [1, 2, 1],
+    ...row,
+    run: (client, args) => run(client, row.name, args, transfer(args)),
+    handler: (args) => go(transfer(args)),
+    keysOf: (args) => keysOf(transfer, args),
+  }),
+);

@@ -1,0 +1,88 @@
+/** Commands about copies and modules of a server, which libraries and tools send to every one. Here nodes keep each other's data. */
+import {
+  arg,
+  type Command,
+  CommandError,
+  type CommandFlag,
+  integer,
+  NO_KEYS,
+  positive,
+  word,
+} from '../exec/command.js';
+import type { RedisClient } from '../server/redis-client.js';
+import type { Reply } from '../resp/replies.js';
+
+const FLAGS: readonly CommandFlag[] = ['loading', 'stale'];
+
+/** What was written before on the connection is answered, and so kept, by then. */
+function wait({ node, requests }: RedisClient, args: readonly Buffer[]): Promise<Reply> {
+  const [wanted, timeoutMs] = [integer(arg(args, 0)), integer(arg(args, 1))];
+  if (timeoutMs < 0) throw new CommandError('ERR timeout is negative');
+  return requests.alone(() => Promise.resolve(wanted < 0 ? 0 : node.copies));
+}
+
+/** Counts the local node and its peers only where a write is on their disks before it is acknowledged. It never blocks. */
+function waitForDisks({ node, requests }: RedisClient, args: readonly Buffer[]): Promise<Reply> {
+  const wantedLocal = integer(arg(args, 0));
+  if (wantedLocal < 0 || wantedLocal > 1)
+    throw new CommandError('ERR value is out of range, value must between 0 and 1');
+  positive(arg(args, 1));
+  if (integer(arg(args, 2)) < 0) throw new CommandError('ERR timeout is negative');
+  if (wantedLocal > 0 && !node.logsWrites) {
+    throw new CommandError('ERR WAITAOF cannot be used when numlocal is set but appendonly is disabled.');
+  }
+  return requests.alone(() => Promise.resolve(node.syncsWrites ? [1, node.copies] : [0, 0]));
+}
+
+function latency(_: RedisClient, args: readonly Buffer[]): Reply {
+  switch (word(args, 0)) {
+    case 'latest':
+    case 'history':
+      return [];
+    case 'reset':
+      return 0;
+    default:
+      throw new CommandError(`ERR unknown subcommand '${arg(args, 0).toString()}'. Try LATENCY HELP.`);
+  }
+}
+
+function modules(_: RedisClient, args: readonly Buffer[]): Reply {
+  if (word(args, 0) === 'list' && args.length === 1) return [];
+  throw new CommandError('ERR there are no modules');
+}
+
+const ROWS: readonly Omit<Command, 'group' | 'keys'>[] = [
+  {
+    ...{ name: 'role', arity: 1, flags: ['fast', ...FLAGS], since: '2.8.12', usage: '' },
+    summary: 'Each node is a master without replicas to its clients',
+    run: () => ['master', 0, []],
+  },
+  {
+    ...{ name: 'wait', arity: 3, flags: [], since: '3.0.0', usage: 'numreplicas timeout' },
+    summary: 'How many nodes may fail without a loss of what was written: it is answered only when it is kept so',
+    run: wait,
+  },
+  {
+    name: 'waitaof',
+    arity: 4,
+    flags: ['noscript'],
+    since: '7.2.0',
+    usage: 'numlocal numreplicas timeout',
+    summary:
+      'As WAIT, for copies on disk: it counts them in raft mode and with `--persist always`, and otherwise returns 0 and 0',
+    run: waitForDisks,
+  },
+  {
+    ...{ name: 'latency', arity: -2, flags: ['admin', ...FLAGS], since: '2.8.13' },
+    usage: 'LATEST | HISTORY event | RESET [event [event ...]]',
+    summary: 'Notes nothing: `SLOWLOG` and metrics tell what takes long',
+    run: latency,
+  },
+  {
+    ...{ name: 'module', arity: -2, flags: ['admin'], since: '4.0.0', usage: 'LIST' },
+    summary: 'There are none',
+    run: modules,
+  },
+];
+
+export const REPLICATION_COMMANDS: readonly Command[] = ROWS.map((row) => ({ ...row, keys: NO_KEYS, group: 'server' }));

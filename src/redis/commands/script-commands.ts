@@ -1,0 +1,349 @@
+/** Scripts in Lua, about keys that they declare and others that lie with them. They run where their keys are decided (scripts/script-runner.ts), all at once or not at all. */
+import { createHash } from 'node:crypto';
+import { EMPTY_BYTES } from '../../base/bytes.js';
+import { DcacheError } from '../../base/errors.js';
+import { UNSTORABLE_KEYS_CLUSTER_VERSION } from '../../cluster/cluster-version.js';
+import type { Ask } from '../../service/ask.js';
+import { nameOf } from '../../store/databases.js';
+import { isStorableKey, type Script } from '../../store/requests.js';
+import { KeyNeeded, type ScriptAnswer, type ScriptEngine } from '../../store/scripts.js';
+import { mayUseChannel } from '../../links/pubsub/rights.js';
+import { arg, CommandError, crossSlot, int64, NO_KEYS, word, type Command, type CommandFlag } from '../exec/command.js';
+import { keysAmong } from '../exec/key-arguments.js';
+import { forEachKey } from '../exec/multi-key.js';
+import { failureReply } from '../resp/error-replies.js';
+import { askWithRetries, possibleRetries } from '../exec/program-retries.js';
+import { runBatched } from '../exec/script-batcher.js';
+import type { QueuedCommand, RedisClient } from '../server/redis-client.js';
+import { CHANNEL_NOT_ALLOWED } from './pubsub-commands.js';
+import { errorReply, OK, type Reply } from '../resp/replies.js';
+import { makeLists, wantedLists } from '../scripts/key-lists.js';
+import { encodeProgram, type KeyList, listedScript, type ScriptScope } from '../scripts/program.js';
+import { messagesIn } from '../scripts/published.js';
+
+const FLAGS: readonly CommandFlag[] = ['noscript', 'stale', 'movablekeys'];
+const READS: readonly CommandFlag[] = ['readonly', ...FLAGS];
+const NO_SCRIPT = 'NOSCRIPT No matching script. Please use EVAL.';
+
+/** Behind the script and the number of keys: the keys. @throws CommandError */
+function keysBehind(args: readonly Buffer[]): readonly Buffer[] {
+  const count = Number(int64(arg(args, 1)));
+  if (count < 0) throw new CommandError("ERR Number of keys can't be negative");
+  if (count > args.length - 2) throw new CommandError("ERR Number of keys can't be greater than number of args");
+  return args.slice(2, 2 + count);
+}
+
+/** For those who ask which keys a request has: none where it is not one. */
+function placesOfKeys(args: readonly Buffer[]): Command['keys'] {
+  try {
+    const { length } = keysBehind(args);
+    return length === 0 ? NO_KEYS : [3, 2 + length, 1];
+  } catch (error) {
+    if (error instanceof CommandError) return NO_KEYS;
+    throw error;
+  }
+}
+
+/** A user who may only read runs scripts that only read. */
+function mayWrite({ authContext }: RedisClient): boolean {
+  try {
+    authContext.may('write');
+    return true;
+  } catch (error) {
+    if (error instanceof DcacheError) return false;
+    throw error;
+  }
+}
+
+function digestOf(digest: Buffer): string {
+  return digest.toString('latin1').toLowerCase();
+}
+
+/** Undefined: no node knows it. */
+async function findElsewhere({ node }: RedisClient, digest: string): Promise<Buffer | undefined> {
+  if (!/^[\da-f]{40}$/.test(digest)) return undefined;
+  const found = await node.scripts.findElsewhere(digest);
+  if (found === undefined) return undefined;
+  const text = Buffer.from(found);
+  node.scripts.texts.add(text);
+  return text;
+}
+
+/** A script as a client asks for it, without its text. */
+interface Call {
+  readonly client: RedisClient;
+  readonly database: number;
+  readonly keys: readonly Buffer[];
+  /** The declared keys that `keys` leaves out. */
+  readonly unstorable: ScriptScope['unstorable'];
+  readonly args: readonly Buffer[];
+  readonly readsOnly: boolean;
+  /** What it has asked KEYS for in earlier runs, and how many of these there were. */
+  readonly listed?: { readonly lists: readonly KeyList[]; readonly runs: number };
+}
+
+function callOf(client: RedisClient, args: readonly Buffer[], isReadOnly: boolean): Call {
+  const keys = keysBehind(args);
+  const splitsKeys = !keys.every(isStorableKey) && client.node.service.hasVersion(UNSTORABLE_KEYS_CLUSTER_VERSION);
+  return {
+    client,
+    database: client.database,
+    keys: splitsKeys ? keys.filter(isStorableKey) : keys,
+    unstorable: splitsKeys
+      ? keys.flatMap((key, place) => (isStorableKey(key) ? [] : { place, name: nameOf(key) }))
+      : undefined,
+    args: args.slice(2 + keys.length),
+    readsOnly: isReadOnly || !mayWrite(client),
+  };
+}
+
+/** @param ask if its turn has come already */
+async function run(call: Call, text: Buffer, ask?: Ask): Promise<Reply> {
+  // Its messages have their place as a PUBLISH has: behind all that the connection has asked before, ahead of the rest.
+  if (ask === undefined && factsOf(text).mayPublish)
+    return call.client.requests.alone((askNow) => run(call, text, askNow));
+  try {
+    const { reply, messages } = messagesIn(await execute(call, text, ask));
+    const { client } = call;
+    const sent: Promise<number>[] = [];
+    for (const { isSharded, channel, data } of messages) {
+      if (!mayUseChannel(client.authContext, channel)) return errorReply(CHANNEL_NOT_ALLOWED);
+      sent.push(client.node.pubSub.publish(isSharded, channel, data));
+    }
+    // As after a PUBLISH: what is answered has left, also if this node dies next.
+    if (sent.length > 0) await Promise.all(sent);
+    return { type: 'written', bytes: reply };
+  } catch (error) {
+    return failureReply(error, !call.readsOnly);
+  }
+}
+
+function scopeOf({ client, database, keys, listed, unstorable }: Call): ScriptScope {
+  const prefixes = client.authContext.user?.prefixes ?? [];
+  const isCluster = client.node.owners !== undefined;
+  return { database, isCluster, declared: keys.length, prefixes, lists: listed?.lists, unstorable };
+}
+
+/** A script as a part of an atomic transaction. */
+export interface ListedCall {
+  /** Its entry in the list of commands. */
+  readonly words: readonly Uint8Array[];
+  readonly keys: readonly Buffer[];
+  readonly readsOnly: boolean;
+}
+
+function listedCall(call: Call, text: Buffer): ListedCall {
+  const { client, keys, args, readsOnly } = call;
+  const program = encodeProgram({ text, args, protocol: client.protocol, scope: scopeOf(call) });
+  return { words: listedScript({ program, readsOnly }, keys), keys, readsOnly };
+}
+
+/**
+ * A queued EVAL or one of its variants as a part of an atomic transaction; undefined if the script may publish.
+ * @param database the one that was selected when it was queued
+ * @throws CommandError
+ */
+export async function listedEval(
+  client: RedisClient,
+  { command, args }: QueuedCommand,
+  database: number,
+): Promise<ListedCall | undefined> {
+  const call = { ...callOf(client, args, command.name.endsWith('_ro')), database };
+  const { texts } = client.node.scripts;
+  const digest = command.name.startsWith('evalsha') ? digestOf(arg(args, 0)) : texts.add(arg(args, 0));
+  const text = texts.find(digest) ?? (await findElsewhere(client, digest));
+  if (text === undefined) throw new CommandError(NO_SCRIPT);
+  return factsOf(text).mayPublish ? undefined : listedCall(call, text);
+}
+
+const CALL_ONE_COMMAND = Buffer.from('return redis.pcall(unpack(ARGV))');
+
+/** A queued command that builds key names, as SORT with BY does. It needs the scope of a script. Its keys carry their database already. */
+export function listedKeyBuilder(client: RedisClient, { command, args }: QueuedCommand): ListedCall {
+  const keys = keysAmong(command, args).filter(isStorableKey);
+  const readsOnly = !command.flags.includes('write') || !mayWrite(client);
+  const words = [Buffer.from(command.name), ...args];
+  return listedCall({ client, database: 0, keys, unstorable: undefined, args: words, readsOnly }, CALL_ONE_COMMAND);
+}
+
+async function execute(call: Call, text: Buffer, ask?: Ask): Promise<Uint8Array> {
+  const { client, keys, args, readsOnly } = call;
+  const { owners, service, scripts } = client.node;
+  const scope = scopeOf(call);
+  const { protocol } = client;
+  const { digest, mayPublish } = factsOf(text);
+  const scriptWith = (sent: Uint8Array): Script => {
+    const program = service.hasDatabases
+      ? { text: sent, args, protocol, mayPublish, scope }
+      : { text: sent, args, protocol, mayPublish };
+    return { program: encodeProgram(program), readsOnly };
+  };
+  const key = keys[0] ?? runWithoutKeys(scripts.engine, scriptWith(text));
+  if (!(key instanceof Uint8Array)) return withLists(call, text, key.encodedReply, ask);
+  if (!service.areTogether(keys)) throw crossSlot(owners);
+  const named = keys.length === 0 ? [key] : keys;
+  const byItself = async (askNow: Ask, whole: Script): Promise<Uint8Array> => {
+    const { encodedReply } = await askWithRetries(askNow, named, whole, possibleRetries(service));
+    return withLists(call, text, encodedReply, askNow);
+  };
+  if (ask !== undefined) return byItself(ask, scriptWith(text));
+  const script = scriptWith(digest === '' ? text : EMPTY_BYTES);
+  return runBatched(client, {
+    program: script.program,
+    readsOnly,
+    digest,
+    words: args.length,
+    keys: named,
+    usesOneKey: keys.length === 1 && (!service.hasDatabases || scripts.plain.has(text)),
+    resultOf: (encodedReply) => encodedReply,
+    byItself: (askNow) => byItself(askNow, digest === '' ? script : scriptWith(text)),
+  });
+}
+
+/** Each may ask for lists by what it has found in those before. */
+const MOST_RUNS = 16;
+
+/** `encodedReply`, unless the script has to run again with lists of keys. */
+function withLists(call: Call, text: Buffer, encodedReply: Uint8Array, ask?: Ask): Uint8Array | Promise<Uint8Array> {
+  const wanted = wantedLists(encodedReply);
+  if (wanted === undefined) return encodedReply;
+  const { client, listed: { lists: before, runs } = { lists: [], runs: 0 } } = call;
+  if (runs === MOST_RUNS) throw new CommandError('ERR the script calls KEYS with ever new patterns; nothing is done');
+  const again = async (askNow: Ask): Promise<Uint8Array> => {
+    const lists = await makeLists(before, wanted, (database, prefix) => client.keys(database, prefix));
+    return execute({ ...call, listed: { lists, runs: runs + 1 } }, text, askNow);
+  };
+  return ask === undefined ? client.requests.alone(again) : again(ask);
+}
+
+interface TextFacts {
+  /** By which it travels; empty if it is short, and does so itself. */
+  readonly digest: string;
+  /** Nodes of older releases cannot read a program that says so, and have nothing to publish with. */
+  readonly mayPublish: boolean;
+}
+
+const SHORT_TEXT_BYTES = 512;
+/** For as long as a text is kept. */
+const FACTS = new WeakMap<Buffer, TextFacts>();
+
+function factsOf(text: Buffer): TextFacts {
+  let facts = FACTS.get(text);
+  if (facts === undefined) {
+    const digest = text.length <= SHORT_TEXT_BYTES ? '' : createHash('sha1').update(text).digest('hex');
+    facts = { digest, mayPublish: /publish/i.test(text.toString('latin1')) };
+    FACTS.set(text, facts);
+  }
+  return facts;
+}
+
+/** One that declares no keys runs here, up to the first that it uses: that one says where it belongs, to begin anew. */
+function runWithoutKeys(engine: ScriptEngine, script: Script): ScriptAnswer | Uint8Array {
+  const isHere = (key: Uint8Array): never => {
+    throw new KeyNeeded(key);
+  };
+  engine.begin(() => ({ type: 'get', value: null, version: 0 }), Date.now(), isHere);
+  try {
+    return engine.run(script, []);
+  } catch (error) {
+    if (error instanceof KeyNeeded) return error.key;
+    throw error;
+  }
+}
+
+function evaluate(isReadOnly: boolean) {
+  return (client: RedisClient, args: readonly Buffer[]): Promise<Reply> => {
+    const call = callOf(client, args, isReadOnly);
+    const { texts } = client.node.scripts;
+    const text = arg(args, 0);
+    return run(call, texts.find(texts.add(text)) ?? text);
+  };
+}
+
+function evaluateKnown(isReadOnly: boolean) {
+  return (client: RedisClient, args: readonly Buffer[]): Promise<Reply> => {
+    const call = callOf(client, args, isReadOnly);
+    const digest = digestOf(arg(args, 0));
+    const known = client.node.scripts.texts.find(digest);
+    if (known !== undefined) return run(call, known);
+    // What comes behind it waits meanwhile.
+    return client.requests.alone(async (ask) => {
+      const found = await findElsewhere(client, digest);
+      if (found === undefined) throw new CommandError(NO_SCRIPT);
+      return run(call, found, ask);
+    });
+  };
+}
+
+function exists(client: RedisClient, digests: readonly Buffer[]): Promise<Reply> {
+  const { texts } = client.node.scripts;
+  return forEachKey(digests.map(digestOf), async (digest) => {
+    return texts.find(digest) === undefined && (await findElsewhere(client, digest)) === undefined ? 0 : 1;
+  });
+}
+
+function script(client: RedisClient, args: readonly Buffer[]): Reply | Promise<Reply> {
+  const { texts, engine } = client.node.scripts;
+  const subcommand = word(args, 0);
+  const isAlone = args.length === 1;
+  switch (subcommand) {
+    case 'load': {
+      if (args.length !== 2) break;
+      const text = arg(args, 1);
+      const fault = engine.faultOf(text);
+      if (fault !== undefined) throw new CommandError(fault);
+      return texts.add(text);
+    }
+    case 'exists':
+      if (isAlone) break;
+      return exists(client, args.slice(1));
+    case 'flush':
+      if (args.length > 2 || !(isAlone || ['async', 'sync'].includes(word(args, 1)))) {
+        throw new CommandError('ERR SCRIPT FLUSH only support SYNC|ASYNC option');
+      }
+      texts.clear();
+      return OK;
+    case 'kill':
+      if (!isAlone) break;
+      // One that runs for too long is stopped before anybody could ask for it.
+      throw new CommandError('NOTBUSY No scripts in execution right now.');
+    default:
+      throw new CommandError(`ERR unknown subcommand '${arg(args, 0).toString()}'. Try SCRIPT HELP.`);
+  }
+  throw new CommandError(`ERR wrong number of arguments for 'script|${subcommand}' command`);
+}
+
+const USAGE = 'numkeys [key [key ...]] [arg [arg ...]]';
+
+const EVALS: readonly Omit<Command, 'group' | 'keys' | 'arity'>[] = [
+  {
+    ...{ name: 'eval', flags: FLAGS, since: '2.6.0', usage: `script ${USAGE}` },
+    summary: 'Runs a script in Lua, all at once, for keys of one slot: those that it names, and others that it builds',
+    run: evaluate(false),
+  },
+  {
+    ...{ name: 'evalsha', flags: FLAGS, since: '2.6.0', usage: `sha1 ${USAGE}` },
+    summary: 'The same for a script that is known, by its SHA-1',
+    run: evaluateKnown(false),
+  },
+  {
+    ...{ name: 'eval_ro', flags: READS, since: '7.0.0', usage: `script ${USAGE}` },
+    summary: 'As EVAL, for a script that only reads',
+    run: evaluate(true),
+  },
+  {
+    ...{ name: 'evalsha_ro', flags: READS, since: '7.0.0', usage: `sha1 ${USAGE}` },
+    summary: 'As EVALSHA, for a script that only reads',
+    run: evaluateKnown(true),
+  },
+];
+
+export const SCRIPT_COMMANDS: readonly Command[] = [
+  ...EVALS.map((row) => ({ ...row, arity: -3, keys: NO_KEYS, group: 'scripting', findKeys: placesOfKeys }) as const),
+  {
+    ...{ name: 'script', arity: -2, flags: ['noscript', 'stale'], keys: NO_KEYS, group: 'scripting', since: '2.6.0' },
+    usage: 'LOAD script | EXISTS sha1 [sha1 ...] | FLUSH [ASYNC | SYNC] | KILL',
+    summary: 'Makes scripts known for EVALSHA, and forgets them',
+    run: script,
+  },
+];

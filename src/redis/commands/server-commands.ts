@@ -1,0 +1,295 @@
+/** Commands that ask the node about itself: INFO, CONFIG, COMMAND, and what tools try. */
+import { setTimeout } from 'node:timers/promises';
+import { arg, type Command, CommandError, type CommandFlag, NO_KEYS, syntaxError, word } from '../exec/command.js';
+import { categoriesOf, keySpecifications } from '../exec/command-rows.js';
+import { REDIS_VERSION } from './connection-commands.js';
+import { matchesGlob } from '../../base/glob.js';
+import { keysAmong } from '../exec/key-arguments.js';
+import type { RedisClient, RedisNode } from '../server/redis-client.js';
+import { OK, type Reply } from '../resp/replies.js';
+import { changeSetting, evictionPolicy, maxMemory, settingsOf } from './settings.js';
+
+const FLAGS: readonly CommandFlag[] = ['loading', 'stale'];
+
+function config(client: RedisClient, args: readonly Buffer[]): Reply | Promise<Reply> {
+  const subcommand = word(args, 0);
+  if (subcommand === 'set') return changeSetting(client, args.slice(1));
+  if (subcommand === 'resetstat' && args.length === 1) {
+    client.authContext.may('admin');
+    client.stats.reset();
+    return OK;
+  }
+  if (subcommand !== 'get') {
+    throw new CommandError(
+      `ERR CONFIG ${subcommand.toUpperCase()} failed - settings are those that the node was started with`,
+    );
+  }
+  if (args.length < 2) throw new CommandError("ERR wrong number of arguments for 'config|get' command");
+  const patterns = args.slice(1).map((pattern) => Buffer.from(pattern.toString('latin1').toLowerCase(), 'latin1'));
+  const entries = Object.entries(settingsOf(client.node)).filter(([name]) => {
+    return patterns.some((pattern) => matchesGlob(pattern, Buffer.from(name)));
+  });
+  return { type: 'map', entries };
+}
+
+/** As COMMAND INFO tells it, in the ten fields of Redis 7. */
+function rowOf(command: Command): Reply {
+  const { name, arity, flags, keys } = command;
+  const set = (texts: readonly string[]): Reply => ({
+    type: 'set',
+    items: texts.map((text) => ({ type: 'status', text })),
+  });
+  const categories = categoriesOf(command).map((category) => `@${category}`);
+  return [name, arity, set(flags), ...keys, set(categories), [], keySpecifications(command), []];
+}
+
+function docsOf({ name, summary, since, group, usage }: Command): readonly [Reply, Reply] {
+  const entries: (readonly [Reply, Reply])[] = [
+    ['summary', summary],
+    ['since', since],
+    ['group', group],
+  ];
+  const token: Reply = {
+    type: 'map',
+    entries: [
+      ['name', usage],
+      ['type', 'string'],
+      ['display_text', usage],
+    ],
+  };
+  if (usage !== '') entries.push(['arguments', [token]]);
+  return [name, { type: 'map', entries }];
+}
+
+function keysOf(table: ReadonlyMap<string, Command>, args: readonly Buffer[]): Reply {
+  const command = table.get(arg(args, 0).toString('latin1').toLowerCase());
+  if (command === undefined) throw new CommandError('ERR Invalid command specified');
+  const { arity } = command;
+  if (arity > 0 ? args.length !== arity : args.length < -arity) {
+    throw new CommandError('ERR Invalid number of arguments specified for command');
+  }
+  const keys = keysAmong(command, args.slice(1));
+  if (keys.length === 0) throw new CommandError('ERR The command has no key arguments');
+  return keys;
+}
+
+/** @param args behind LIST */
+function namesOf(table: ReadonlyMap<string, Command>, args: readonly Buffer[]): Reply {
+  const names = [...table.keys()];
+  if (args.length === 0) return names;
+  if (args.length !== 3 || word(args, 0) !== 'filterby') throw syntaxError();
+  const filter = arg(args, 2);
+  switch (word(args, 1)) {
+    case 'module':
+      return [];
+    case 'pattern':
+      return names.filter((name) => matchesGlob(filter, Buffer.from(name)));
+    case 'aclcat': {
+      const isIn = (command: Command): boolean => categoriesOf(command).some((one) => one === word(args, 2));
+      return [...table.values()].filter(isIn).map(({ name }) => name);
+    }
+    default:
+      throw syntaxError();
+  }
+}
+
+function describeCommands(table: ReadonlyMap<string, Command>, args: readonly Buffer[]): Reply {
+  const subcommand = args.length === 0 ? 'info' : word(args, 0);
+  const names = args.slice(1).map((name) => name.toString('latin1').toLowerCase());
+  const found = names.length === 0 ? [...table.values()] : names.map((name) => table.get(name));
+  switch (subcommand) {
+    case 'info':
+      return found.map((command) => (command === undefined ? null : rowOf(command)));
+    case 'count':
+      return table.size;
+    case 'list':
+      return namesOf(table, args.slice(1));
+    case 'docs':
+      return { type: 'map', entries: found.flatMap((command) => (command === undefined ? [] : [docsOf(command)])) };
+    case 'getkeys':
+      return keysOf(table, args.slice(1));
+    default:
+      throw new CommandError(`ERR unknown subcommand '${arg(args, 0).toString()}'. Try COMMAND HELP.`);
+  }
+}
+
+type Row = Omit<Command, 'group' | 'keys' | 'flags'>;
+
+function serverCommand(row: Row): Command {
+  return { ...row, flags: FLAGS, keys: NO_KEYS, group: 'server' };
+}
+
+/** Returns `INFO` and `COMMAND` for a port with these sections and this command table. */
+export function introspectionCommands(table: ReadonlyMap<string, Command>, sections: Sections): readonly Command[] {
+  const rows: readonly Row[] = [
+    {
+      ...{ name: 'info', arity: -1, since: '1.0.0', usage: '[section [section ...]]' },
+      summary:
+        'What this node is and does, in the words of Redis. Keys that expire are not counted: `expires` is always 0',
+      run: async (client, args) => ({
+        type: 'text',
+        text: await infoText(
+          sections,
+          client,
+          args.map((_, i) => word(args, i)),
+        ),
+      }),
+    },
+    {
+      ...{ name: 'command', arity: -1, since: '2.8.13' },
+      usage:
+        '[INFO [name ...] | DOCS [name ...] | COUNT | LIST [FILTERBY (MODULE name | ACLCAT category | PATTERN pattern)] | GETKEYS name [argument ...]]',
+      summary: 'This table',
+      run: (_, args) => describeCommands(table, args),
+    },
+  ];
+  return rows.map(serverCommand);
+}
+
+/** @param table all commands, these included */
+export function serverCommands(table: ReadonlyMap<string, Command>): readonly Command[] {
+  const rows: readonly Row[] = [
+    {
+      ...{
+        name: 'config',
+        arity: -2,
+        since: '2.0.0',
+        usage: 'GET pattern [pattern ...] | SET name value [name value ...] | RESETSTAT',
+      },
+      summary:
+        'Settings that clients ask for; they are changed where the node is started, but for `notify-keyspace-events`. Those for packing, like `hash-max-listpack-entries`, are taken and have no effect. RESETSTAT has INFO count anew',
+      isBarrier: true,
+      run: config,
+    },
+    {
+      ...{ name: 'time', arity: 1, since: '2.6.0', usage: '' },
+      summary: "Seconds since 1970 and microseconds, by the node's clock",
+      run: () => {
+        const nowMs = Date.now();
+        return [String(Math.floor(nowMs / 1000)), String((nowMs % 1000) * 1000)];
+      },
+    },
+    {
+      ...{ name: 'function', arity: -2, since: '7.0.0', usage: 'FLUSH [ASYNC | SYNC]' },
+      summary: 'There are no functions: FLUSH has nothing to do, the rest is refused',
+      run: (_, args) => {
+        if (word(args, 0) === 'flush') return OK;
+        throw args.length === 0 ? syntaxError() : new CommandError('ERR functions are not supported');
+      },
+    },
+  ];
+  return [...introspectionCommands(table, SECTIONS), ...rows.map(serverCommand)];
+}
+
+type Section = Readonly<Record<string, string | number>>;
+type Sections = Readonly<Record<string, (client: RedisClient) => Section | Promise<Section>>>;
+
+/** Sections that are left out unless somebody names them, or all. */
+const ONLY_ASKED = ['commandstats', 'latencystats', 'modules', 'errorstats'];
+const EVERYTHING = ['all', 'everything'];
+
+const LONGEST_COUNT_MS = 500;
+
+const megabytes = (bytes: number): string => `${(bytes / 1024 ** 2).toFixed(2)}M`;
+
+/** What INFO answers: the sections and names that clients and tools look for, with the numbers of this node. */
+function server({ runId, version, nodeId, mode, clusterId, serverMode }: RedisNode): Section {
+  const uptime = Math.floor(process.uptime());
+  return {
+    redis_version: REDIS_VERSION,
+    dcache_version: version,
+    dcache_mode: mode,
+    dcache_node: nodeId,
+    dcache_cluster: clusterId,
+    redis_mode: serverMode,
+    os: process.platform,
+    arch_bits: 64,
+    process_id: process.pid,
+    run_id: runId,
+    uptime_in_seconds: uptime,
+    uptime_in_days: Math.floor(uptime / 86_400),
+  };
+}
+
+/** All figures are those of this node, not of the cluster. */
+function memory(node: RedisNode): Section {
+  const used = node.usedMemoryBytes;
+  const resident = node.residentMemoryBytes;
+  return {
+    used_memory: used,
+    used_memory_human: megabytes(used),
+    used_memory_rss: resident,
+    used_memory_rss_human: megabytes(resident),
+    maxmemory: maxMemory(node),
+    maxmemory_human: megabytes(Number(maxMemory(node))),
+    dcache_maxmemory_from_cgroup: Number(node.isMaxMemoryDerived),
+    maxmemory_policy: evictionPolicy(node),
+    mem_fragmentation_ratio: (used === 0 ? 0 : resident / used).toFixed(2),
+    mem_fragmentation_bytes: resident - used,
+    number_of_cached_scripts: node.scripts.texts.count,
+  };
+}
+
+function cpu(): Section {
+  const { user, system } = process.cpuUsage();
+  return { used_cpu_sys: (system / 1e6).toFixed(6), used_cpu_user: (user / 1e6).toFixed(6) };
+}
+
+/** The keys that DBSIZE counts. Clients ask for INFO before they begin: where nobody can tell at once, nothing is said of them. */
+async function keyspace(client: RedisClient): Promise<Section> {
+  const counted = client.countKeys().catch(() => []);
+  const counts = await Promise.race([counted, setTimeout(LONGEST_COUNT_MS, [], { ref: false })]);
+  const lines = counts.flatMap((keys, database) =>
+    keys === 0 ? [] : [[`db${database}`, `keys=${keys},expires=0,avg_ttl=0`]],
+  );
+  return Object.fromEntries(lines) as Section;
+}
+
+/** The sections that describe the process and the connections of a port. The Sentinel port has them too. */
+export const PROCESS_SECTIONS: Sections = {
+  server: ({ node }) => server(node),
+  clients: ({ others, node }) => ({
+    connected_clients: others.size,
+    maxclients: node.maxClients,
+    blocked_clients: [...others].filter(({ wait }) => wait !== undefined).length,
+    pubsub_clients: [...others].filter(({ isListening }) => isListening).length,
+  }),
+};
+
+const SECTIONS: Sections = {
+  ...PROCESS_SECTIONS,
+  memory: ({ node }) => memory(node),
+  persistence: ({ node }) => ({
+    loading: Number(node.isLoading),
+    rdb_bgsave_in_progress: 0,
+    aof_enabled: Number(node.logsWrites),
+    loss_generation: node.service.topology.current.lossGenerations.reduce((sum, each) => sum + each, 0),
+  }),
+  stats: ({ stats, node }) => ({
+    total_connections_received: stats.connections,
+    total_commands_processed: stats.calls,
+    keyspace_hits: node.service.activity.allHits,
+    keyspace_misses: node.service.activity.allMisses,
+  }),
+  replication: () => ({ role: 'master', connected_slaves: 0, master_repl_offset: 0 }),
+  cpu,
+  modules: () => ({}),
+  errorstats: ({ stats }) => stats.errorLines(),
+  commandstats: ({ stats }) => stats.lines(),
+  latencystats: () => ({}),
+  cluster: ({ node }) => ({ cluster_enabled: node.owners === undefined ? 0 : 1 }),
+  keyspace,
+};
+
+/** @param asked names of sections; none: those that most people want. One that does not exist is empty. */
+async function infoText(sections: Sections, client: RedisClient, asked: readonly string[]): Promise<string> {
+  const wantsAll = asked.some((name) => EVERYTHING.includes(name));
+  const wantsUsual = asked.length === 0 || asked.includes('default');
+  const parts: string[] = [];
+  for (const [name, toReply] of Object.entries(sections)) {
+    if (!asked.includes(name) && !wantsAll && (!wantsUsual || ONLY_ASKED.includes(name))) continue;
+    const lines = Object.entries(await toReply(client)).map(([field, value]) => `${field}:${value}\r\n`);
+    parts.push(`# ${name[0]?.toUpperCase()}${name.slice(1)}\r\n${lines.join('')}`);
+  }
+  return parts.join('\r\n');
+}

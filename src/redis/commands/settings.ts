@@ -1,0 +1,80 @@
+/** The settings of a node by the names that Redis has for them, for clients that ask before they begin. */
+import { LIMITS } from '../../base/limits.js';
+import { MAX_SLOW_REQUESTS, SLOW_MS } from '../../reports/activity/slow-requests.js';
+import { DATABASES } from '../../store/databases.js';
+import { EVENT_LETTERS, settingOf } from '../../links/pubsub/notifications.js';
+import { arg, CommandError, word } from '../exec/command.js';
+import type { RedisClient, RedisNode } from '../server/redis-client.js';
+import { OK, type Reply } from '../resp/replies.js';
+import { isTuning, type Refusal } from './tunings.js';
+
+const KEY_EVENTS = 'notify-keyspace-events';
+const POLICIES: Readonly<Partial<Record<string, string>>> = { lru: 'allkeys-lru', ttl: 'volatile-ttl' };
+
+export function evictionPolicy({ evictionPolicy: policy }: RedisNode): string {
+  return POLICIES[policy] ?? policy;
+}
+
+export function maxMemory({ maxMemoryBytes }: RedisNode): string {
+  return String(maxMemoryBytes === Infinity ? 0 : maxMemoryBytes);
+}
+
+export function settingsOf(node: RedisNode): Readonly<Record<string, string>> {
+  return {
+    databases: String(node.owners === undefined ? DATABASES : 1),
+    [KEY_EVENTS]: node.pubSub.notifications.setting,
+    timeout: '0',
+    save: '',
+    appendonly: node.logsWrites ? 'yes' : 'no',
+    'replica-read-only': 'yes',
+    'slave-read-only': 'yes',
+    maxmemory: maxMemory(node),
+    'maxmemory-policy': evictionPolicy(node),
+    maxclients: String(node.maxClients),
+    'proto-max-bulk-len': String(LIMITS.maxValueBytes),
+    'slowlog-log-slower-than': String(SLOW_MS * 1000),
+    'slowlog-max-len': String(MAX_SLOW_REQUESTS),
+    'cluster-enabled': node.owners === undefined ? 'no' : 'yes',
+    ...node.tunings.all,
+  };
+}
+
+/** CONFIG SET. @param args behind SET */
+export async function changeSetting({ node, authContext }: RedisClient, args: readonly Buffer[]): Promise<Reply> {
+  if (args.length === 0 || args.length % 2 === 1) {
+    throw new CommandError("ERR wrong number of arguments for 'config|set' command");
+  }
+  const now = settingsOf(node);
+  const changes = Array.from(
+    { length: args.length / 2 },
+    (_, i) => [word(args, 2 * i), arg(args, 2 * i + 1).toString('latin1')] as const,
+  );
+  const others = changes.filter(([name]) => !isTuning(name));
+  const isOfKeyEvents = changes.length === 1 && word(args, 0) === KEY_EVENTS;
+  // Programs make sure of what they need, like `maxmemory-policy noeviction`: what is so already is granted.
+  if (!isOfKeyEvents && others.some(([name, text]) => now[name] !== text && !waivesDurability(name, text))) {
+    throw new CommandError('ERR CONFIG SET failed - settings are those that the node was started with');
+  }
+  authContext.may('admin');
+  const refusal = isOfKeyEvents
+    ? await changeKeyEvents(node, arg(args, 1))
+    : node.tunings.change(changes.filter(([name]) => isTuning(name)));
+  if (refusal === undefined) return OK;
+  throw new CommandError(`ERR CONFIG SET failed (possibly related to argument '${refusal.name}') - ${refusal.problem}`);
+}
+
+/** A client that needs no AOF is served just as well with one, and earlier releases granted this in every mode. */
+function waivesDurability(name: string, text: string): boolean {
+  return name === 'appendonly' && text === 'no';
+}
+
+/** For the whole cluster. */
+async function changeKeyEvents(node: RedisNode, text: Buffer): Promise<Refusal | undefined> {
+  const letters = settingOf(text.toString('latin1'));
+  if (letters === undefined)
+    return { name: KEY_EVENTS, problem: `Invalid event class character. Use '${EVENT_LETTERS}'.` };
+  // A new cluster is about to get the version that knows it.
+  await node.service.untilDatabases();
+  await node.pubSub.notifyOf(letters);
+  return undefined;
+}

@@ -1,0 +1,333 @@
+/**
+ * A value as DUMP gives it and RESTORE takes it, in the form of Redis' own files, so that tools which copy keys from server to server work.
+ *
+ *   dump   := type(1 byte) value version(2 bytes) checksum(8 bytes)                                              (little-endian)
+ *   value  := string | count(length) element* | list(string)          by its type. An element: string, of a hash two, of a sorted set string and score
+ */
+import { ByteWriter } from '../../base/byte-writer.js';
+import { EMPTY_BYTES, toLatin1 } from '../../base/bytes.js';
+import { LIMITS } from '../../base/limits.js';
+import { LargeMap } from '../../base/large-map.js';
+import { type Field, FieldCursor } from '../../store/hashes/fields.js';
+import type { Collection } from '../../store/collection.js';
+import { copyBytes } from '../../store/segments/record.js';
+import { type Element, elementsIn, fieldsOfNew } from '../collections/in-hand.js';
+import { doubleText } from '../resp/doubles.js';
+import { readStream, STREAM_TYPES, streamVersionOf, writeStream } from './dump-streams.js';
+import {
+  badFormat,
+  DumpError,
+  DumpReader,
+  INFINITE_SCORES,
+  inList,
+  lengthBytes,
+  lengthOfLength,
+  scoreIn,
+  unpack,
+  writeLength,
+} from './dump-strings.js';
+import { itemsOfIntset, itemsOfListpack, itemsOfZiplist } from './packed-lists.js';
+import { finished, forEachPaced, ITEMS_A_PIECE, mapPaced, type Paced } from '../exec/pacing.js';
+
+export { DumpError };
+
+/** Of Redis 2.6, which had DUMP first: strings are the same since, and a server refuses what is newer than itself. */
+const VERSION = 6;
+const FOOTER_BYTES = 10;
+const TYPE = {
+  ...{ string: 0, list: 1, set: 2, zset: 3, hash: 4, 'zset with doubles': 5 },
+  ...{ 'set as intset': 11, 'zset as ziplist': 12, 'hash as ziplist': 13, 'list of ziplists': 14 },
+  ...{ 'hash as listpack': 16, 'zset as listpack': 17, 'list of listpacks': 18, 'set as listpack': 20 },
+} as const;
+
+/** `fields`: as the store has them. */
+export type DumpedValue =
+  | { readonly of: undefined; readonly value: Uint8Array }
+  | { readonly of: Collection; readonly fields: readonly Field[] };
+
+const badChecksum = (): DumpError => new DumpError('ERR DUMP payload version or checksum are wrong');
+
+export function encodeDump(value: Uint8Array): Buffer {
+  return finished(dumpInPieces(undefined, value));
+}
+
+/** @param fields as fields.ts has them */
+export function encodeCollectionDump(of: Collection, fields: Uint8Array): Buffer {
+  return finished(dumpInPieces(of, fields));
+}
+
+/** A few milliseconds of work, of code that is not compiled yet as well. */
+const FIELDS_A_PIECE = 5_000;
+const CHECKED_BYTES_A_PIECE = 128 * 1024;
+
+/** The dump of a string, or of a collection in the form of fields.ts, made a piece at a time. */
+export function* dumpInPieces(of: Collection | undefined, value: Uint8Array): Generator<undefined, Buffer, undefined> {
+  const dump =
+    of === undefined ? writeString(value) : of === 'hash' ? yield* writeHash(value) : yield* writeElements(of, value);
+  const end = dump.length - FOOTER_BYTES;
+  dump.writeUInt16LE(of === 'stream' ? streamVersionOf(dump[0]) : VERSION, end);
+  const checksum = new Crc64();
+  yield* addInPieces(checksum, dump.subarray(0, end + 2));
+  dump.writeBigUInt64LE(checksum.value, end + 2);
+  return dump;
+}
+
+function* addInPieces(checksum: Crc64, bytes: Uint8Array): Generator<undefined, void, undefined> {
+  for (let at = 0; at < bytes.length; at += CHECKED_BYTES_A_PIECE) {
+    if (at > 0) yield;
+    checksum.add(bytes.subarray(at, at + CHECKED_BYTES_A_PIECE));
+  }
+}
+
+/** The dump of a string in parts, of which those of the value are as they were given. */
+export function* dumpOfParts(parts: readonly Uint8Array[]): Generator<undefined, readonly Uint8Array[], undefined> {
+  const bytes = parts.reduce((sum, { length }) => sum + length, 0);
+  const footer = Buffer.alloc(FOOTER_BYTES);
+  footer.writeUInt16LE(VERSION);
+  const head = Buffer.concat([Uint8Array.of(TYPE.string), lengthBytes(bytes)]);
+  const checksum = new Crc64();
+  for (const part of [head, ...parts, footer.subarray(0, 2)]) {
+    yield* addInPieces(checksum, part);
+    if (part.length >= CHECKED_BYTES_A_PIECE) yield;
+  }
+  footer.writeBigUInt64LE(checksum.value, 2);
+  return [head, ...parts, footer];
+}
+
+function writeString(value: Uint8Array): Buffer {
+  const head = [Uint8Array.of(TYPE.string), lengthBytes(value.length)];
+  return Buffer.concat([...head, value, new Uint8Array(FOOTER_BYTES)]);
+}
+
+function* writeHash(fields: Uint8Array): Generator<undefined, Buffer, undefined> {
+  const counted = new FieldCursor(fields);
+  let count = 0;
+  let bytes = 0;
+  while (counted.next()) {
+    const [nameBytes, valueBytes] = [counted.valueStart - counted.nameStart, counted.end - counted.valueStart];
+    bytes += lengthOfLength(nameBytes) + nameBytes + lengthOfLength(valueBytes) + valueBytes;
+    if (++count % FIELDS_A_PIECE === 0) yield;
+  }
+  const countBytes = lengthBytes(count);
+  const dump = Buffer.allocUnsafeSlow(1 + countBytes.length + bytes + FOOTER_BYTES);
+  dump[0] = TYPE.hash;
+  dump.set(countBytes, 1);
+  const cursor = new FieldCursor(fields);
+  let at = 1 + countBytes.length;
+  for (let done = 1; cursor.next(); done++) {
+    at = writeLength(dump, at, cursor.valueStart - cursor.nameStart);
+    copyBytes(cursor.name, dump, at);
+    at = writeLength(dump, at + cursor.valueStart - cursor.nameStart, cursor.end - cursor.valueStart);
+    copyBytes(cursor.value, dump, at);
+    at += cursor.end - cursor.valueStart;
+    if (done % FIELDS_A_PIECE === 0) yield;
+  }
+  return dump;
+}
+
+/** Scores as Redis wrote them in the first place: every version reads them. */
+function* writeElements(of: Exclude<Collection, 'hash'>, fields: Uint8Array): Generator<undefined, Buffer, undefined> {
+  if (of === 'stream') return Buffer.concat([...(yield* writeStream(fields)), new Uint8Array(FOOTER_BYTES)]);
+  const elements = yield* elementsIn(of, fields);
+  const writer = new ByteWriter().uint8(TYPE[of]).raw(lengthBytes(elements.length));
+  yield* forEachPaced(elements, ({ bytes, score }) => {
+    writer.raw(lengthBytes(bytes.length)).raw(bytes);
+    if (score !== undefined) writer.raw(scoreText(score));
+  });
+  const dump = writer.skip(FOOTER_BYTES).finishView();
+  return Buffer.from(dump.buffer, 0, dump.length);
+}
+
+function scoreText(score: number): Buffer {
+  for (const [sign, value] of INFINITE_SCORES) if (value === score) return Buffer.of(sign);
+  const text = doubleText(score);
+  return Buffer.from(String.fromCharCode(text.length) + text, 'latin1');
+}
+
+/** @param mostBytes of what is unpacked. @throws DumpError */
+export function decodeDump(dump: Buffer, mostBytes?: number): DumpedValue {
+  return finished(decodeInPieces(dump, mostBytes));
+}
+
+/** A piece at a time. @throws DumpError */
+export function* decodeInPieces(
+  dump: Buffer,
+  mostBytes: number = LIMITS.maxValueBytes,
+  indexesGroups = false,
+): Generator<undefined, DumpedValue, undefined> {
+  const end = dump.length - FOOTER_BYTES;
+  if (end < 2) throw badChecksum();
+  const checksum = new Crc64();
+  yield* addInPieces(checksum, dump.subarray(0, end + 2));
+  if (dump.readBigUInt64LE(end + 2) !== checksum.value) throw badChecksum();
+  const body = new DumpReader(dump.subarray(1, end), mostBytes);
+  switch (dump[0]) {
+    case TYPE.string: {
+      const string = body.next();
+      body.mustEnd();
+      return { of: undefined, value: string instanceof Uint8Array ? string : yield* unpack(string) };
+    }
+    case TYPE.hash:
+      return { of: 'hash', fields: yield* fieldsOf(yield* stringsIn(body, 2 * body.length())) };
+    case TYPE['hash as listpack']:
+      return { of: 'hash', fields: yield* fieldsOf(inList(body.last(), itemsOfListpack)) };
+    case TYPE['hash as ziplist']:
+      return { of: 'hash', fields: yield* fieldsOf(inList(body.last(), itemsOfZiplist)) };
+    case TYPE.set:
+      return yield* collectionOf('set', yield* stringsIn(body, body.length()));
+    case TYPE['set as intset']:
+      return yield* collectionOf('set', inList(body.last(), itemsOfIntset));
+    case TYPE['set as listpack']:
+      return yield* collectionOf('set', inList(body.last(), itemsOfListpack));
+    case TYPE.zset:
+      return yield* scoredIn(body, () => body.scoreInText());
+    case TYPE['zset with doubles']:
+      return yield* scoredIn(body, () => body.double());
+    case TYPE['zset as ziplist']:
+      return yield* scoredOf(inList(body.last(), itemsOfZiplist));
+    case TYPE['zset as listpack']:
+      return yield* scoredOf(inList(body.last(), itemsOfListpack));
+    case TYPE.list:
+      return yield* collectionOf('list', yield* stringsIn(body, body.length()));
+    case TYPE['list of ziplists']: {
+      const parts = yield* stringsIn(body, body.length());
+      return yield* collectionOf(
+        'list',
+        parts.flatMap((part) => inList(part, itemsOfZiplist)),
+      );
+    }
+    case TYPE['list of listpacks']:
+      return yield* collectionOf('list', yield* elementsOfParts(body));
+    case STREAM_TYPES.first:
+    case STREAM_TYPES.withCounts:
+    case STREAM_TYPES.withActivity:
+      return { of: 'stream', fields: yield* readStream(body, dump[0], indexesGroups) };
+    default:
+      throw new DumpError('ERR only strings, hashes, sets, sorted sets, lists and streams can be restored');
+  }
+}
+
+/** The last things in it. */
+function* stringsIn(body: DumpReader, count: number): Paced<readonly Uint8Array[]> {
+  const strings: Uint8Array[] = [];
+  while (strings.length < count) if (strings.push(body.string()) % ITEMS_A_PIECE === 0) yield;
+  body.mustEnd();
+  return strings;
+}
+
+/** Each part says whether it is one large element or a packed list of some. */
+function* elementsOfParts(body: DumpReader): Paced<readonly Uint8Array[]> {
+  const elements: Uint8Array[] = [];
+  for (let left = body.length(); left > 0; left--) {
+    const isOne = body.length() === 1;
+    const part = body.string();
+    for (const element of isOne ? [part] : inList(part, itemsOfListpack)) {
+      if (elements.push(element) % ITEMS_A_PIECE === 0) yield;
+    }
+  }
+  body.mustEnd();
+  return elements;
+}
+
+function* collectionOf(of: 'set' | 'list' | 'zset', items: readonly (Uint8Array | Element)[]): Paced<DumpedValue> {
+  if (items.length === 0) throw badFormat();
+  const elements = yield* mapPaced(items, (each) => (each instanceof Uint8Array ? { bytes: each } : each));
+  return { of, fields: yield* fieldsOfNew(of, elements) };
+}
+
+function* scoredIn(body: DumpReader, scoreOf: () => number): Paced<DumpedValue> {
+  const elements: Element[] = [];
+  for (let left = body.length(); left > 0; left--) {
+    if (elements.push({ bytes: body.string(), score: scoreOf() }) % ITEMS_A_PIECE === 0) yield;
+  }
+  body.mustEnd();
+  return yield* sortedSetOf(elements);
+}
+
+/** Each member once: else the order would have some that nobody finds. */
+function* sortedSetOf(elements: readonly Element[]): Paced<DumpedValue> {
+  const members = new LargeMap<true>();
+  yield* forEachPaced(elements, ({ bytes }) => members.set(toLatin1(bytes), true));
+  if (members.size < elements.length) throw badFormat();
+  return yield* collectionOf('zset', elements);
+}
+
+/** Members, each with its score behind it. */
+function* scoredOf(items: readonly Uint8Array[]): Paced<DumpedValue> {
+  const pairs = yield* fieldsOf(items);
+  return yield* sortedSetOf(yield* mapPaced(pairs, ({ name, value }) => ({ bytes: name, score: scoreIn(value) })));
+}
+
+function* fieldsOf(items: readonly Uint8Array[]): Paced<readonly Field[]> {
+  if (items.length === 0 || items.length % 2 !== 0) throw badFormat();
+  const fields: Field[] = [];
+  for (let at = 0; at < items.length; at += 2) {
+    if (fields.push({ name: items[at] ?? EMPTY_BYTES, value: items[at + 1] ?? EMPTY_BYTES }) % ITEMS_A_PIECE === 0)
+      yield;
+  }
+  return fields;
+}
+
+/**
+ * CRC-64 of Jones: polynomial 0xad93d23594c935a9, reflected. In halves of 32 bits, eight bytes at a time: for each of them a table that has what it comes to
+ * behind those that follow it (Kounavis and Berry, "A systematic approach to building high performance software-based CRC generators", 2005).
+ */
+const [LOW, HIGH] = ((): readonly [Int32Array, Int32Array] => {
+  const low = new Int32Array(8 * 256);
+  const high = new Int32Array(8 * 256);
+  for (let byte = 0; byte < 256; byte++) {
+    let crc = BigInt(byte);
+    for (let zeros = 0; zeros < 8; zeros++) {
+      for (let bit = 0; bit < 8; bit++) crc = (crc & 1n) === 1n ? (crc >> 1n) ^ 0x95ac9329ac4bc9b5n : crc >> 1n;
+      low[256 * zeros + byte] = Number(BigInt.asIntN(32, crc));
+      high[256 * zeros + byte] = Number(BigInt.asIntN(32, crc >> 32n));
+    }
+  }
+  return [low, high];
+})();
+
+class Crc64 {
+  private low = 0;
+  private high = 0;
+
+  add(bytes: Uint8Array): void {
+    const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
+    const [tables, tablesHigh] = [LOW, HIGH];
+    let { low, high } = this;
+    let at = 0;
+    for (const end = bytes.length - 7; at < end; at += 8) {
+      const a = low ^ view.getInt32(at, true);
+      const b = high ^ view.getInt32(at + 4, true);
+      const [i0, i1, i2, i3] = [
+        1792 + (a & 255),
+        1536 + ((a >>> 8) & 255),
+        1280 + ((a >>> 16) & 255),
+        1024 + (a >>> 24),
+      ];
+      const [i4, i5, i6, i7] = [768 + (b & 255), 512 + ((b >>> 8) & 255), 256 + ((b >>> 16) & 255), b >>> 24];
+      low = xorOf(tables, i0, i1, i2, i3) ^ xorOf(tables, i4, i5, i6, i7);
+      high = xorOf(tablesHigh, i0, i1, i2, i3) ^ xorOf(tablesHigh, i4, i5, i6, i7);
+    }
+    for (; at < bytes.length; at++) {
+      const index = (low ^ (bytes[at] ?? 0)) & 255;
+      low = ((low >>> 8) | (high << 24)) ^ (tables[index] ?? 0);
+      high = (high >>> 8) ^ (tablesHigh[index] ?? 0);
+    }
+    this.low = low;
+    this.high = high;
+  }
+
+  get value(): bigint {
+    return (BigInt(this.high >>> 0) << 32n) | BigInt(this.low >>> 0);
+  }
+}
+
+function xorOf(table: Int32Array, a: number, b: number, c: number, d: number): number {
+  return (table[a] ?? 0) ^ (table[b] ?? 0) ^ (table[c] ?? 0) ^ (table[d] ?? 0);
+}
+
+export function crc64(bytes: Uint8Array): bigint {
+  const checksum = new Crc64();
+  checksum.add(bytes);
+  return checksum.value;
+}

@@ -1,0 +1,212 @@
+/**
+ * A stream in a dump (dump-format.ts). Numbers are lengths, a name is two of them, a raw name 16 bytes, a time 8.
+ *
+ *   stream   := count (raw name(string) node(string))* length last-name [first-name deleted-name added] count group*
+ *   node     := live deleted count field* 0 entry*                                     a listpack
+ *   entry    := flags ms number (value* | count (field value)*) items                  its name as a difference from that of its node
+ *   group    := name(string) last-name [read] count (raw name, time, deliveries)* count consumer*
+ *   consumer := name(string) seen-time [active-time] count raw name*
+ */
+import { EMPTY_BYTES, toLatin1 } from '../../base/bytes.js';
+import type { Field } from '../../store/hashes/fields.js';
+import type { Steps } from '../collections/collection-draft.js';
+import { fieldsMadeBy, readerOf } from '../collections/in-hand.js';
+import { type Entry, Stream } from '../collections/stream.js';
+import type { Consumer } from '../collections/stream-consumers.js';
+import type { Group } from '../collections/stream-group.js';
+import { idBytes, idIn, idOf, MAX_HALF, MAX_ID, msOf } from '../collections/stream-id.js';
+import { entriesUpTo } from '../collections/stream-read.js';
+import { badFormat, type DumpReader, inList, lengthBytes } from './dump-strings.js';
+import { ITEMS_A_PIECE, type Paced } from '../exec/pacing.js';
+import { encodeListpack, itemsOfListpack } from './packed-lists.js';
+
+/** Of Redis 5, 7.0 and 7.2. */
+export const STREAM_TYPES = { first: 15, withCounts: 19, withActivity: 21 } as const;
+/** The version of the dump format that introduced the form in which a stream was written, by its first byte. */
+export const streamVersionOf = (type: number | undefined): number => (type === STREAM_TYPES.first ? 9 : 10);
+
+const ID_BYTES = 16;
+const ENTRIES_A_NODE = 100;
+const NODES_A_PIECE = 10;
+const DELETED = 1n;
+const HAS_FIELDS_OF_NODE = 2n;
+
+/** Whether the stream has counters that a reader could not derive from the form of Redis 5, which has none. */
+function* needsCounters(stream: Stream): Steps<boolean> {
+  if (stream.added !== stream.length || stream.deletedId !== 0n) return true;
+  for (const name of stream.groupNames) {
+    const group = yield* stream.group(name);
+    if (group !== undefined && group.entriesRead !== (yield* entriesUpTo(stream, group.lastId))) return true;
+  }
+  return false;
+}
+
+/**
+ * The parts of its dump from the type on, made a piece at a time, in the oldest form that loses nothing.
+ * @param fields as fields.ts has them
+ */
+export function* writeStream(fields: Uint8Array): Generator<undefined, readonly Uint8Array[], undefined> {
+  const read = yield* readerOf(fields);
+  const stream = yield* read(() => Stream.open(EMPTY_BYTES));
+  const nodes = Math.ceil(stream.length / ENTRIES_A_NODE);
+  const hasCounters = yield* read(() => needsCounters(stream));
+  const parts = [Uint8Array.of(hasCounters ? STREAM_TYPES.withCounts : STREAM_TYPES.first), lengthBytes(nodes)];
+  for (let node = 1, from = 0n; node <= nodes; node++) {
+    const entries = yield* read(() => stream.range(from, MAX_ID, ENTRIES_A_NODE));
+    parts.push(...nodeOf(entries));
+    from = (entries.at(-1)?.id ?? MAX_ID) + 1n;
+    if (node % NODES_A_PIECE === 0) yield;
+  }
+  parts.push(lengthBytes(stream.length), ...nameOf(stream.lastId));
+  if (hasCounters) {
+    const firstId = yield* read(() => stream.firstId());
+    parts.push(...nameOf(firstId), ...nameOf(stream.deletedId), longOf(BigInt(stream.added)));
+  }
+  parts.push(lengthBytes(stream.groupNames.length));
+  for (const name of stream.groupNames) {
+    const group = yield* read(() => stream.group(name));
+    if (group !== undefined) parts.push(...stringOf(name), yield* read(() => bytesOfGroup(group, hasCounters)));
+  }
+  return parts;
+}
+
+function nodeOf(entries: readonly Entry[]): readonly Uint8Array[] {
+  const base = entries[0]?.id ?? 0n;
+  const fields = entries[0]?.content.filter((_, i) => i % 2 === 0) ?? [];
+  const items = entries.flatMap(({ id, content }) => {
+    const difference = [msOf(id) - msOf(base), id - base].map((half) => BigInt.asIntN(64, half));
+    return [0n, ...difference, BigInt(content.length / 2), ...content, BigInt(content.length + 4)];
+  });
+  const node = encodeListpack([BigInt(entries.length), 0n, BigInt(fields.length), ...fields, 0n, ...items]);
+  return [...stringOf(idBytes(base)), ...stringOf(node)];
+}
+
+function* bytesOfGroup(group: Group, hasCounters: boolean): Steps<Uint8Array> {
+  const pending = yield* group.findPending();
+  const consumers = yield* group.consumers.all();
+  const ownIds = new Map(consumers.map((consumer): [Consumer, Uint8Array[]] => [consumer, []]));
+  for (const { id, consumer } of pending) ownIds.get(consumer)?.push(idBytes(id));
+  return Buffer.concat([
+    ...nameOf(group.lastId),
+    ...(hasCounters ? [longOf(BigInt(group.entriesRead ?? MAX_HALF))] : []),
+    lengthBytes(pending.length),
+    ...pending.flatMap(({ id, deliveredMs, deliveries }) => [
+      idBytes(id),
+      timeOf(deliveredMs),
+      longOf(BigInt(deliveries)),
+    ]),
+    lengthBytes(consumers.length),
+    ...consumers.flatMap((consumer) => {
+      const own = ownIds.get(consumer) ?? [];
+      return [...stringOf(consumer.name), timeOf(consumer.seenMs), lengthBytes(own.length), ...own];
+    }),
+  ]);
+}
+
+const stringOf = (bytes: Uint8Array): readonly Uint8Array[] => [lengthBytes(bytes.length), bytes];
+const nameOf = (id: bigint): readonly Uint8Array[] => [longOf(msOf(id)), longOf(id & MAX_HALF)];
+
+function longOf(value: bigint): Uint8Array {
+  if (value < 2n ** 32n) return lengthBytes(Number(value));
+  const bytes = Buffer.alloc(9, 0x81);
+  bytes.writeBigUInt64BE(value, 1);
+  return bytes;
+}
+
+function timeOf(ms: number): Uint8Array {
+  const bytes = Buffer.alloc(8);
+  bytes.writeBigInt64LE(BigInt(ms));
+  return bytes;
+}
+
+/** Its fields as the store has them. @param indexesGroups as in `HandlerContext`. @throws DumpError */
+export function readStream(body: DumpReader, type: number, indexesGroups: boolean): Paced<readonly Field[]> {
+  return fieldsMadeBy(function* () {
+    const stream = yield* Stream.open(EMPTY_BYTES, { indexesGroups });
+    for (let nodes = body.length(); nodes > 0; nodes--) {
+      for (const entry of entriesIn(body.string(), inList(body.string(), itemsOfListpack))) {
+        if (entry.id <= stream.lastId) throw badFormat();
+        yield* stream.add(entry);
+        if (stream.length % ITEMS_A_PIECE === 0) yield;
+      }
+    }
+    const [length, lastId] = [body.length(), readName(body)];
+    if (length !== stream.length || lastId < stream.lastId) throw badFormat();
+    stream.lastId = lastId;
+    if (type !== STREAM_TYPES.first) {
+      readName(body); // the entries tell it
+      stream.deletedId = readName(body);
+      stream.added = whole(body.longLength());
+    }
+    for (let groups = body.length(); groups > 0; groups--) {
+      const name = body.string();
+      if ((yield* stream.group(name)) !== undefined) throw badFormat();
+      yield* readGroup(body, type, stream, yield* stream.createGroup(name));
+    }
+    body.mustEnd();
+    yield* stream.save();
+  });
+}
+
+function* entriesIn(name: Uint8Array, items: readonly Uint8Array[]): Generator<Entry> {
+  let at = 0;
+  const take = (count: number): readonly Uint8Array[] => {
+    if (at + count > items.length) throw badFormat();
+    return items.slice(at, (at += count));
+  };
+  const integer = (): bigint => {
+    const text = toLatin1(take(1)[0] ?? EMPTY_BYTES);
+    if (!/^-?\d{1,19}$/.test(text)) throw badFormat();
+    return BigInt(text);
+  };
+  if (name.length !== ID_BYTES) throw badFormat();
+  const base = idIn(name);
+  take(2);
+  const fields = take(whole(integer()));
+  for (take(1); at < items.length; take(1)) {
+    const flags = integer();
+    const id = idOf((msOf(base) + integer()) & MAX_HALF, (base + integer()) & MAX_HALF);
+    const content =
+      (flags & HAS_FIELDS_OF_NODE) === 0n ? take(2 * whole(integer())) : fields.flatMap((field) => [field, ...take(1)]);
+    if ((flags & DELETED) === 0n) yield { id, content };
+  }
+}
+
+function* readGroup(body: DumpReader, type: number, stream: Stream, group: Group): Steps<void> {
+  group.lastId = readName(body);
+  if (type === STREAM_TYPES.first) group.entriesRead = yield* entriesUpTo(stream, group.lastId);
+  else {
+    const read = body.longLength();
+    group.entriesRead = read === MAX_HALF ? undefined : whole(read);
+  }
+  const pending = new Map<bigint, { readonly deliveredMs: number; readonly deliveries: number }>();
+  for (let left = body.length(); left > 0; left--) {
+    pending.set(idIn(body.take(ID_BYTES)), { deliveredMs: readTime(body), deliveries: whole(body.longLength()) });
+  }
+  for (let consumers = body.length(); consumers > 0; consumers--) {
+    const consumer = yield* group.consumers.findOrCreate(body.string(), readTime(body));
+    consumer.activeMs = type === STREAM_TYPES.withActivity ? readTime(body) : consumer.seenMs;
+    for (let left = body.length(); left > 0; left--) {
+      const id = idIn(body.take(ID_BYTES));
+      const delivery = pending.get(id);
+      if (delivery === undefined) throw badFormat();
+      pending.delete(id);
+      yield* group.deliver({ id, consumer, ...delivery });
+    }
+  }
+  if (pending.size > 0) throw badFormat();
+  group.save();
+}
+
+const readName = (body: DumpReader): bigint => idOf(body.longLength(), body.longLength());
+
+/** 0: never. */
+function readTime(body: DumpReader): number {
+  const ms = body.take(8).readBigInt64LE();
+  return ms < 0n ? 0 : whole(ms);
+}
+
+function whole(value: bigint): number {
+  if (value < 0n || value >= Number.MAX_SAFE_INTEGER) throw badFormat();
+  return Number(value);
+}

@@ -1,0 +1,197 @@
+/**
+ * What dumps are made of (dump-format.ts):
+ *
+ *   string := length bytes | 0xC0 int8 | 0xC1 int16 | 0xC2 int32 | 0xC3 packed-length length packed           (the last: LZF)
+ *   length := 00xxxxxx | 01xxxxxx xxxxxxxx | 0x80 uint32 | 0x81 uint64                                           (big-endian)
+ */
+import { EMPTY_BYTES } from '../../base/bytes.js';
+import { parseDouble } from '../resp/doubles.js';
+import { BrokenList, type itemsOfListpack } from './packed-lists.js';
+import { finished } from '../exec/pacing.js';
+
+/** What is wrong with a dump; the message goes to the client. */
+export class DumpError extends Error {}
+
+export const badFormat = (): DumpError => new DumpError('ERR Bad data format');
+
+/** A few milliseconds of work. */
+const UNPACKED_BYTES_A_PIECE = 256 * 1024;
+
+export const INFINITE_SCORES: ReadonlyMap<number, number> = new Map([
+  [254, Infinity],
+  [255, -Infinity],
+]);
+
+export function scoreIn(text: Uint8Array): number {
+  const score = parseDouble(Buffer.from(text).toString('latin1'));
+  if (score === undefined) throw badFormat();
+  return score;
+}
+
+export function inList(list: Uint8Array, itemsOf: typeof itemsOfListpack): readonly Uint8Array[] {
+  try {
+    return itemsOf(Buffer.from(list.buffer, list.byteOffset, list.length));
+  } catch (error) {
+    throw error instanceof BrokenList ? badFormat() : error;
+  }
+}
+
+interface Packed {
+  readonly input: Buffer;
+  /** Of what is in it. */
+  readonly length: number;
+}
+
+/** Strings one behind the other. Together they are no longer unpacked than `mostBytes`. */
+export class DumpReader {
+  private readonly bytes: Buffer;
+  private readonly mostBytes: number;
+  private at = 0;
+  private unpackedBytes = 0;
+
+  constructor(bytes: Buffer, mostBytes: number) {
+    this.mostBytes = mostBytes;
+    this.bytes = bytes;
+  }
+
+  length(): number {
+    const { length, next } = readLength(this.bytes, this.at);
+    this.at = next;
+    return length;
+  }
+
+  /** A length with all of its 64 bits. */
+  longLength(): bigint {
+    return this.bytes[this.at] === 0x81 ? this.take(9).readBigUInt64BE(1) : BigInt(this.length());
+  }
+
+  string(): Uint8Array {
+    const string = this.next();
+    return string instanceof Uint8Array ? string : finished(unpack(string));
+  }
+
+  next(): Uint8Array | Packed {
+    const { bytes, at } = this;
+    const first = bytes[at] ?? 0;
+    const width = INTEGER_BYTES.get(first);
+    if (width !== undefined) {
+      if (at + 1 + width > bytes.length) throw badFormat();
+      this.at += 1 + width;
+      return Buffer.from(String(bytes.readIntLE(at + 1, width)));
+    }
+    if (first === 0xc3) {
+      this.at++;
+      const packedBytes = this.length();
+      const length = this.length();
+      this.unpackedBytes += length;
+      if (this.unpackedBytes > this.mostBytes) throw new DumpError(`ERR a value has at most ${this.mostBytes} bytes`);
+      return { input: this.take(packedBytes), length };
+    }
+    return this.take(this.length());
+  }
+
+  scoreInText(): number {
+    const [sign = 0] = this.take(1);
+    return INFINITE_SCORES.get(sign) ?? scoreIn(this.take(sign));
+  }
+
+  double(): number {
+    const score = this.take(8).readDoubleLE();
+    if (Number.isNaN(score)) throw badFormat();
+    return score;
+  }
+
+  /** Nothing is behind it. */
+  last(): Uint8Array {
+    const string = this.string();
+    this.mustEnd();
+    return string;
+  }
+
+  mustEnd(): void {
+    if (this.at !== this.bytes.length) throw badFormat();
+  }
+
+  take(length: number): Buffer {
+    const end = this.at + length;
+    if (end > this.bytes.length) throw badFormat();
+    const taken = this.bytes.subarray(this.at, end);
+    this.at = end;
+    return taken;
+  }
+}
+
+const INTEGER_BYTES: ReadonlyMap<number, number> = new Map([
+  [0xc0, 1],
+  [0xc1, 2],
+  [0xc2, 4],
+]);
+
+export function lengthBytes(length: number): Uint8Array {
+  const bytes = new Uint8Array(lengthOfLength(length));
+  writeLength(bytes, 0, length);
+  return bytes;
+}
+
+export const lengthOfLength = (length: number): number => (length < 1 << 6 ? 1 : length < 1 << 14 ? 2 : 5);
+
+/** @returns where it ends */
+export function writeLength(target: Uint8Array, at: number, length: number): number {
+  if (length < 1 << 6) {
+    target[at] = length;
+    return at + 1;
+  }
+  if (length < 1 << 14) {
+    target[at] = 0x40 | (length >> 8);
+    target[at + 1] = length & 0xff;
+    return at + 2;
+  }
+  target[at] = 0x80;
+  for (let i = 1; i <= 4; i++) target[at + i] = length >>> (8 * (4 - i));
+  return at + 5;
+}
+
+function readLength(bytes: Buffer, at: number): { readonly length: number; readonly next: number } {
+  const first = bytes[at] ?? 0xff;
+  const width = first >> 6 === 0 ? 1 : first >> 6 === 1 ? 2 : first === 0x80 ? 5 : first === 0x81 ? 9 : Infinity;
+  if (at + width > bytes.length) throw badFormat();
+  const length =
+    width === 1
+      ? first
+      : width === 2
+        ? bytes.readUInt16BE(at) & 0x3fff
+        : width === 5
+          ? bytes.readUInt32BE(at + 1)
+          : Number(bytes.readBigUInt64BE(at + 1));
+  return { length, next: at + width };
+}
+
+/** LZF: a byte below 32 is followed by one more byte than it says, any other is the beginning of a reference to what was unpacked. */
+export function* unpack({ input, length }: Packed): Generator<undefined, Uint8Array, undefined> {
+  const output = length === 0 ? EMPTY_BYTES : new Uint8Array(length);
+  let to = 0;
+  let pieceEnd = UNPACKED_BYTES_A_PIECE;
+  for (let from = 0; from < input.length;) {
+    if (to >= pieceEnd) {
+      pieceEnd += UNPACKED_BYTES_A_PIECE;
+      yield;
+    }
+    const control = input[from++] ?? 0;
+    if (control < 32) {
+      const count = control + 1;
+      if (from + count > input.length || to + count > output.length) throw badFormat();
+      output.set(input.subarray(from, from + count), to);
+      from += count;
+      to += count;
+      continue;
+    }
+    const long = control >> 5 === 7 ? (input[from++] ?? 0) : 0;
+    const count = (control >> 5) + long + 2;
+    let source = to - ((control & 0x1f) << 8) - (input[from++] ?? 0) - 1;
+    if (source < 0 || to + count > output.length || from > input.length) throw badFormat();
+    // Byte by byte: it may reach into what it writes itself.
+    for (const stop = to + count; to < stop;) output[to++] = output[source++] ?? 0;
+  }
+  if (to !== output.length) throw badFormat();
+  return output;
+}

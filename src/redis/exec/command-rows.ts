@@ -1,0 +1,101 @@
+/** How COMMAND and ACL tell of a command: its categories, where its keys are, its subcommands. */
+import type { Command, CommandGroup } from './command.js';
+import type { Reply } from '../resp/replies.js';
+
+/** Those of Redis that have commands here, in its order. */
+export const CATEGORIES = [
+  'keyspace',
+  'read',
+  'write',
+  'set',
+  'sortedset',
+  'list',
+  'hash',
+  'string',
+  'stream',
+  'pubsub',
+  'fast',
+  'slow',
+  'dangerous',
+  'connection',
+  'transaction',
+  'scripting',
+] as const;
+type Category = (typeof CATEGORIES)[number];
+
+const BY_GROUP: Readonly<Partial<Record<CommandGroup, Category>>> = {
+  generic: 'keyspace',
+  hash: 'hash',
+  set: 'set',
+  zset: 'sortedset',
+  list: 'list',
+  stream: 'stream',
+  string: 'string',
+  connection: 'connection',
+  transactions: 'transaction',
+  scripting: 'scripting',
+  pubsub: 'pubsub',
+};
+const OF_KEYS: readonly CommandGroup[] = ['string', 'hash', 'set', 'zset', 'list', 'stream', 'generic'];
+const DANGEROUS: readonly string[] = ['keys', 'flushdb', 'flushall', 'restore', 'info'];
+/** Whose subcommands have categories of their own. */
+const CONTAINERS: readonly string[] = ['client', 'object', 'script'];
+
+export function categoriesOf({ name, group, flags }: Command): readonly Category[] {
+  const isOfKeys = OF_KEYS.includes(group);
+  const ofGroup = CONTAINERS.includes(name) ? undefined : BY_GROUP[group];
+  return CATEGORIES.filter((category) => {
+    if (category === 'read') return isOfKeys && flags.includes('readonly');
+    if (category === 'write') return isOfKeys && flags.includes('write');
+    if (category === 'fast' || category === 'slow') return flags.includes('fast') === (category === 'fast');
+    return category === 'dangerous' ? DANGEROUS.includes(name) : category === ofGroup;
+  });
+}
+
+const map = (entries: Readonly<Record<string, Reply>>): Reply => ({ type: 'map', entries: Object.entries(entries) });
+const status = (text: string): Reply => ({ type: 'status', text });
+
+/** Where clients find the keys. What becomes of them is told as broadly as Redis does where it depends on the arguments. */
+export function keySpecifications({ keys, findKeys, flags, group }: Command): Reply {
+  const [first, last, step] = keys;
+  const access = flags.includes('readonly') ? ['RO', 'access'] : ['RW', 'access', 'update'];
+  const specification = (index: number, found: Reply): Reply =>
+    map({
+      flags: { type: 'set', items: access.map(status) },
+      begin_search: map({ type: 'index', spec: map({ index }) }),
+      find_keys: found,
+    });
+  const specifications: Reply[] = [];
+  if (first > 0) {
+    const spec = map({ lastkey: last < 0 ? last : last - first, keystep: step, limit: 0 });
+    specifications.push(specification(first, map({ type: 'range', spec })));
+  }
+  if (findKeys !== undefined) {
+    // The number of keys is behind the text of a script, another key, or how long to wait.
+    const index = group === 'scripting' || first > 0 || flags.includes('blocking') ? 2 : 1;
+    specifications.push(
+      specification(index, map({ type: 'keynum', spec: map({ keynumidx: 0, firstkey: 1, keystep: 1 }) })),
+    );
+  }
+  return specifications;
+}
+
+/** "GET [count] | LEN": at bars that stand in no brackets. */
+function subcommandsOf(usage: string): readonly string[] {
+  const inner = /^\[(.*)\]$/.exec(usage)?.[1] ?? usage;
+  const parts = [''];
+  let depth = 0;
+  for (const letter of inner) {
+    if ('[('.includes(letter)) depth++;
+    if ('])'.includes(letter)) depth--;
+    if (letter === '|' && depth === 0) parts.push('');
+    else parts[parts.length - 1] += letter;
+  }
+  return parts.map((part) => part.trim());
+}
+
+/** What `NAME HELP` is answered with. */
+export function helpOf({ name, usage, summary }: Command): Reply {
+  const title = `${name.toUpperCase()} <subcommand> [<arg> [value] [opt] ...]. Subcommands are:`;
+  return [title, ...subcommandsOf(usage), 'HELP', `    ${summary}.`].map(status);
+}

@@ -1,0 +1,96 @@
+/** Which command a request is, and whether its client may have it carried out here and now. */
+import { LIMITS } from '../../base/limits.js';
+import { unsupportedReason } from '../commands/unsupported-commands.js';
+import { type Command, CommandError, roleOf } from './command.js';
+import { failureText } from '../resp/error-replies.js';
+import { redirection } from '../server/redirection.js';
+import type { RedisClient } from '../server/redis-client.js';
+import type { Reply } from '../resp/replies.js';
+import type { RedisRequest } from '../resp/request-parser.js';
+
+/** The older protocol cannot tell replies from messages. */
+const WHILE_LISTENING = new Set(
+  'subscribe unsubscribe psubscribe punsubscribe ssubscribe sunsubscribe ping quit reset'.split(' '),
+);
+
+const NOT_A_DATA_PORT = 'this is the Sentinel port: SENTINEL MASTERS lists the addresses that serve data';
+
+/** Undefined: the connection has to end, as where Redis deletes a user. Clients say who they are with the next one. */
+export function findCommand(
+  commands: ReadonlyMap<string, Command>,
+  client: RedisClient,
+  { name, args, excessBytes }: RedisRequest,
+): Command | CommandError | undefined {
+  const command = commands.get(name);
+  if (command === undefined) return new CommandError(unknownCommand(client, args));
+  client.lastCommand = name;
+  client.askedAtMs = performance.now();
+  if (excessBytes > 0) {
+    const limits = `at most ${LIMITS.maxRedisRequestBytes} are allowed, and ${LIMITS.maxValueBytes} for a value`;
+    return new CommandError(`ERR the request has ${excessBytes} bytes, ${limits}; nothing is done`);
+  }
+  const { arity } = command;
+  const fits = arity > 0 ? args.length === arity : args.length >= -arity;
+  const { owners } = client.node;
+  const role = roleOf(command);
+  if (role !== undefined) {
+    if (client.authContext.mustComeAgain) return undefined;
+    try {
+      client.authContext.may(role);
+    } catch (error) {
+      client.stats.onRejected(name);
+      return new CommandError(failureText(error));
+    }
+  }
+  if (fits && client.node.isLoading && !runsWhileLoading(command)) {
+    client.stats.onRejected(name);
+    return client.node.hangsUp ? undefined : new CommandError('LOADING Redis is loading the dataset in memory');
+  }
+  // Programs that send nothing but transactions do not all look for the owner anew: theirs are passed on.
+  const mayMove = fits && client.transaction === undefined;
+  const elsewhere = mayMove && owners && redirection(owners, command, args.slice(1));
+  if (elsewhere) return new CommandError(elsewhere);
+  if (fits && client.isListening && client.protocol === 2 && !WHILE_LISTENING.has(name)) {
+    const allowed = '(P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET';
+    return new CommandError(`ERR Can't execute '${name}': only ${allowed} are allowed in this context`);
+  }
+  if (fits) return command;
+  client.stats.onRejected(name);
+  return new CommandError(`ERR wrong number of arguments for '${name}' command`);
+}
+
+/** As in Redis, PING reports the loading, which is how scripts wait for it. EXEC has to end its transaction in any case. */
+function runsWhileLoading({ name, flags }: Command): boolean {
+  return name === 'exec' || (name !== 'ping' && flags.includes('loading'));
+}
+
+const BY_CLUSTER = new Set('eval evalsha eval_ro evalsha_ro select exec flushall flushdb move copy'.split(' '));
+
+/**
+ * Whether what the command does depends on the version of the cluster or on its users, which a node that has just started does not know yet. It
+ * would run a script as for the first release, up to the first key that it builds, and leave half a job behind.
+ */
+export function comesTooEarly({ authContext }: RedisClient, { name }: Command): boolean {
+  return authContext.mustWait && BY_CLUSTER.has(name);
+}
+
+/** A client whose SELECT is refused goes on in another database: so where the node stays behind, the connection ends instead. */
+export async function onceCaughtUp(client: RedisClient, run: () => Reply | Promise<Reply>): Promise<Reply> {
+  const { service } = client.node;
+  try {
+    await service.access.untilKnown();
+  } catch (error) {
+    client.cutOff();
+    throw error;
+  }
+  await service.untilDatabases();
+  return run();
+}
+
+function unknownCommand({ node }: RedisClient, [name, ...args]: readonly Buffer[]): string {
+  const shown = (bytes: Buffer | undefined): string => `'${(bytes ?? '').toString().slice(0, 128)}'`;
+  const beginning = args.slice(0, 20).map((bytes) => `${shown(bytes)} `);
+  const problem = `ERR unknown command ${shown(name)}, with args beginning with: ${beginning.join('').slice(0, 256)}`;
+  const reason = node.serverMode === 'sentinel' ? NOT_A_DATA_PORT : unsupportedReason(String(name));
+  return reason === undefined ? problem : `${problem}; ${reason}`;
+}

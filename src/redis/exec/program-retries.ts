@@ -1,0 +1,89 @@
+/**
+ * Sends a program (a script or a list of commands) to the node that owns its keys, and retries it while it is refused for its size. A
+ * refused attempt has no effect. The program runs in one step first, then in time slices, and then with a delivery limit that shrinks
+ * until the result fits, so that a consumer makes progress at any backlog and with little free memory.
+ */
+import type { RpcServer } from '../../actors/rpc-server.js';
+import { assert } from '../../base/assert.js';
+import { DcacheError } from '../../base/errors.js';
+import { CONSUMERS_CLUSTER_VERSION } from '../../cluster/cluster-version.js';
+import type { Ask } from '../../service/ask.js';
+import type { KeyRequest, Script } from '../../store/requests.js';
+import { asLongProgram } from '../../store/scripts.js';
+import { isTooMuch, largestDeliveryIn, withDeliveryLimit } from '../scripts/program.js';
+
+const FIRST_DELIVERY_LIMIT = 16_384;
+const SHRINK_FACTOR = 4;
+
+export interface Retries {
+  /** Whether the program may run in time slices. */
+  readonly maySlice: boolean;
+  /** Whether its consumer commands may hand out fewer elements than they were asked for. */
+  readonly mayLimit: boolean;
+}
+
+export const NO_RETRIES: Retries = { maySlice: false, mayLimit: false };
+
+/** The retries that all nodes of the cluster understand. */
+export function possibleRetries(service: RpcServer): Retries {
+  return { maySlice: service.hasDatabases, mayLimit: service.hasVersion(CONSUMERS_CLUSTER_VERSION) };
+}
+
+export interface ProgramResult {
+  readonly encodedReply: Uint8Array;
+  /** The delivery limit that cut a command short, or Infinity if none did. */
+  readonly limit: number;
+}
+
+/** Runs a program once, and returns its encoded result. @param ask bypasses the connection's ordering, which the caller has passed */
+export async function askProgram(ask: Ask, keys: readonly Uint8Array[], script: Script): Promise<Uint8Array> {
+  const [key] = keys;
+  assert(key !== undefined, 'a program goes where its keys are');
+  const requests = keys.map((each): KeyRequest => ({ type: 'get', key: each, hash: { type: 'any' } }));
+  const answer = await ask({ type: 'transaction', key, unchanged: [], requests, script });
+  if (answer.type === 'transaction' && answer.encodedReply !== undefined) return answer.encodedReply;
+  throw new DcacheError('INTERNAL', 'a script was answered without what it has told');
+}
+
+/** As `askProgram`, with retries. If none succeeds, the last refusal is returned or thrown as `askProgram` would. */
+export async function askWithRetries(
+  ask: Ask,
+  keys: readonly Uint8Array[],
+  { program, readsOnly }: Script,
+  { maySlice, mayLimit }: Retries,
+): Promise<ProgramResult> {
+  let [isSliced, limit] = [false, Infinity];
+  let refusal: Uint8Array | DcacheError | undefined;
+  while (limit >= 1) {
+    const limited = limit === Infinity ? program : withDeliveryLimit(program, limit);
+    const outcome = await tryProgram(ask, keys, { program: isSliced ? asLongProgram(limited) : limited, readsOnly });
+    if (outcome instanceof Uint8Array && !isTooMuch(outcome)) {
+      const largest = limit === Infinity ? undefined : largestDeliveryIn(outcome);
+      if (largest === undefined) return { encodedReply: outcome, limit };
+      limit = shrink(largest);
+      continue;
+    }
+    refusal = outcome;
+    if (outcome instanceof Uint8Array && maySlice && !isSliced) isSliced = true;
+    else if (mayLimit) limit = limit === Infinity ? FIRST_DELIVERY_LIMIT : shrink(limit);
+    else break;
+  }
+  assert(refusal !== undefined, 'only a refusal leads to a delivery limit');
+  if (refusal instanceof DcacheError) throw refusal;
+  return { encodedReply: refusal, limit: Infinity };
+}
+
+/** Returns 0 if there is no smaller limit. */
+function shrink(limit: number): number {
+  return limit > 1 ? Math.ceil(limit / SHRINK_FACTOR) : 0;
+}
+
+/** Returns the error of the store if it refuses the effects for their size. */
+async function tryProgram(ask: Ask, keys: readonly Uint8Array[], script: Script): Promise<Uint8Array | DcacheError> {
+  try {
+    return await askProgram(ask, keys, script);
+  } catch (error) {
+    if (error instanceof DcacheError && (error.code === 'VALUE_TOO_LARGE' || error.code === 'STORE_FULL')) return error;
+    throw error;
+  }
+}

@@ -1,0 +1,144 @@
+/**
+ * Lists of very many strings, written as they are sent and a piece a turn: a small object for each of a million would take ten times as long, and nobody
+ * else would have his turn.
+ */
+import { FieldCursor } from '../../store/hashes/fields.js';
+import { copyBytes } from '../../store/segments/record.js';
+import type { PinnedValue } from '../../store/requests.js';
+import { finished, forEachPaced, ITEMS_A_PIECE, type Paced } from '../exec/pacing.js';
+import { isList, type Pieces, type Protocol, type Reply, ReplyBuffer, writeReply } from './replies.js';
+
+/** `members`: the names, as a set. */
+export type FieldPart = 'names' | 'members' | 'values' | 'both';
+
+/** What takes more than a millisecond or so. */
+const LARGE_BYTES = 256 * 1024;
+const FIRST_BLOCK_BYTES = 4 * 1024;
+const LARGEST_BLOCK_BYTES = 1024 * 1024;
+/** A few milliseconds of work, of code that is not compiled yet as well. */
+const STRINGS_A_PIECE = 10_000;
+const COPIED_BYTES_A_PIECE = 4 * 1024 * 1024;
+/** Of a bulk string beside its bytes. */
+const MOST_HEAD_BYTES = 16;
+
+/** A list of strings of which nobody knows how many there will be. Each is written when it comes: millions of small objects would hold everybody up. */
+export class StringList {
+  private readonly parts: Buffer[] = [];
+  private block = Buffer.alloc(0);
+  private at = 0;
+  private count = 0;
+
+  add(string: Uint8Array): void {
+    const most = string.length + MOST_HEAD_BYTES;
+    if (this.at + most > this.block.length) {
+      this.parts.push(this.block.subarray(0, this.at));
+      const next = Math.min(Math.max(FIRST_BLOCK_BYTES, 4 * this.block.length), LARGEST_BLOCK_BYTES);
+      this.block = Buffer.allocUnsafeSlow(Math.max(next, most));
+      this.at = 0;
+    }
+    this.at = writeBulk(this.block, this.at, string);
+    this.count++;
+  }
+
+  get reply(): Reply {
+    return { type: 'bulks', of: 'array', count: this.count, parts: [...this.parts, this.block.subarray(0, this.at)] };
+  }
+}
+
+/** @param fields of a hash, as fields.ts has them @param toReply the same reply at once */
+export function repliedFields(
+  fields: Uint8Array | PinnedValue,
+  part: FieldPart,
+  toReply: (fields: Uint8Array) => Reply,
+): Reply {
+  const isInOne = fields instanceof Uint8Array;
+  if (isInOne && fields.length < LARGE_BYTES) return toReply(fields);
+  return {
+    type: 'large',
+    whole: () => toReply(isInOne ? fields : finished(joined(fields))),
+    inPieces: function* () {
+      return yield* partOf(isInOne ? fields : yield* joined(fields), part);
+    },
+  };
+}
+
+/** The value in memory of its own, copied a piece at a time; what it was kept in is let go of. */
+export function* joined(value: PinnedValue): Paced<Uint8Array> {
+  const whole = new Uint8Array(value.bytes);
+  let at = 0;
+  let copiedBytes = 0;
+  for (const part of value.parts) {
+    for (let from = 0; from < part.length; from += COPIED_BYTES_A_PIECE) {
+      const piece = part.length > COPIED_BYTES_A_PIECE ? part.subarray(from, from + COPIED_BYTES_A_PIECE) : part;
+      whole.set(piece, at);
+      at += piece.length;
+      copiedBytes += piece.length;
+      if (copiedBytes < COPIED_BYTES_A_PIECE) continue;
+      copiedBytes = 0;
+      yield;
+    }
+  }
+  value.release();
+  return whole;
+}
+
+function* partOf(fields: Uint8Array, part: FieldPart): Pieces {
+  const cursor = new FieldCursor(fields);
+  const blocks: Buffer[] = [];
+  let count = 0;
+  for (let more = cursor.next(); more;) {
+    const { start } = cursor;
+    let inPiece = 0;
+    do inPiece++;
+    while ((more = cursor.next()) && inPiece < STRINGS_A_PIECE);
+    const end = more ? cursor.start : fields.length;
+    const block = Buffer.allocUnsafeSlow(end - start + 2 * inPiece * MOST_HEAD_BYTES);
+    const piece = new FieldCursor(fields.subarray(start, end));
+    let at = 0;
+    while (piece.next()) {
+      if (part !== 'values') at = writeBulk(block, at, piece.name);
+      if (part === 'values' || part === 'both') at = writeBulk(block, at, piece.value);
+    }
+    blocks.push(block.subarray(0, at));
+    count += part === 'both' ? 2 * inPiece : inPiece;
+    yield;
+  }
+  return { type: 'bulks', of: part === 'both' ? 'map' : part === 'members' ? 'set' : 'array', count, parts: blocks };
+}
+
+export function isLongList(reply: Reply): boolean {
+  return isList(reply) && reply.length > ITEMS_A_PIECE;
+}
+
+/** As it is sent, if it is a list of very many items; else it stays as it is. */
+export function* writtenInPieces(reply: Reply, protocol: Protocol): Paced<Reply> {
+  const isOther = typeof reply !== 'object' || reply === null || reply instanceof Uint8Array;
+  if (isOther) return reply;
+  if (isList(reply)) return isLongList(reply) ? yield* itemsBehind(`*${reply.length}`, reply, protocol) : reply;
+  if (reply.type === 'set' && reply.items.length > ITEMS_A_PIECE) {
+    return yield* itemsBehind(`${protocol === 3 ? '~' : '*'}${reply.items.length}`, reply.items, protocol);
+  }
+  if (reply.type !== 'pairs' || reply.entries.length <= ITEMS_A_PIECE) return reply;
+  const { entries } = reply;
+  return yield* itemsBehind(`*${(protocol === 3 ? 1 : 2) * entries.length}`, entries, protocol, protocol === 2);
+}
+
+/** @param isFlat the items of each item stand in its place */
+function* itemsBehind(head: string, items: readonly Reply[], protocol: Protocol, isFlat = false): Paced<Reply> {
+  const output = new ReplyBuffer();
+  output.text(`${head}\r\n`);
+  yield* forEachPaced(items, (item) =>
+    writeReply(output, isFlat && isList(item) ? { type: 'several', replies: item } : item, protocol),
+  );
+  return { type: 'parts', parts: output.take() };
+}
+
+/** @returns where it ends */
+function writeBulk(target: Buffer, start: number, bytes: Uint8Array): number {
+  const bytesAt = start + target.write(`$${bytes.length}\r\n`, start, 'latin1');
+  copyBytes(bytes, target, bytesAt);
+  const end = bytesAt + bytes.length;
+  target[end] = 13;
+  target[end + 1] = 10;
+  return end + 2;
+}

@@ -1,0 +1,21 @@
+/** What a client of Redis Cluster is told whose request belongs to another node. */
+import { slotOf } from '../../cluster/slots.js';
+import type { Command } from '../exec/command.js';
+import { keysAmong } from '../exec/key-arguments.js';
+import { ownerOf, type SlotOwners } from './slot-owners.js';
+
+/**
+ * Where a client should send the command instead, in the words of Redis. Undefined where this node is right, and where the keys are of several
+ * slots: those are served, since clients that care split them by themselves.
+ */
+export function redirection(owners: SlotOwners, command: Command, args: readonly Buffer[]): string | undefined {
+  // Most requests are where they belong, which their first key shows.
+  const first = command.keys[0] === 1 ? args[0] : undefined;
+  if (first !== undefined && ownerOf(owners, slotOf(first)) === owners.self) return undefined;
+  const [key, ...others] = keysAmong(command, args);
+  if (key === undefined) return undefined;
+  const slot = slotOf(key);
+  const owner = ownerOf(owners, slot);
+  if (owner.id === owners.self.id || others.some((other) => slotOf(other) !== slot)) return undefined;
+  return `MOVED ${slot} ${owner.host}:${owner.port}`;
+}

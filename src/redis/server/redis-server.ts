@@ -1,0 +1,205 @@
+/** The Redis port of a node: to its clients the whole cluster looks like one Redis server. */
+import { createServer, type Server, type Socket } from 'node:net';
+import { parseAddress } from '../../base/address.js';
+import { assert } from '../../base/assert.js';
+import { DcacheError } from '../../base/errors.js';
+import { LIMITS } from '../../base/limits.js';
+import { errorFields, type Logger } from '../../base/log.js';
+import type { Connected } from '../../reports/activity/connected-clients.js';
+import { AcceptedSockets } from '../../links/accepted-sockets.js';
+import { OPEN_PORT, type PortGuard } from '../../security/port-guard.js';
+import { AuthContext, type Identity } from '../../service/access.js';
+import type { Command } from '../exec/command.js';
+import { COMMANDS } from '../commands/command-table.js';
+import { CommandStats, RedisClient, type RedisNode } from './redis-client.js';
+import { eventLoopScheduler } from '../../actors/runtime/scheduler.js';
+import { InputMemory } from './input-memory.js';
+import { RedisConnection, type SharedByConnections } from './redis-connection.js';
+import { ReplyBuffer } from '../resp/replies.js';
+
+/** Of a reply for those that were asked for together with it. */
+const LONGEST_WAIT_MS = 10;
+/** Of a turn, for all long pipelines together. Node reads up to 2 MiB of each socket in one. */
+const PIPELINES_MS = 8;
+
+const PROTOCOLS = { standalone: 'Redis', cluster: 'Redis Cluster', sentinel: 'Sentinel' } as const;
+
+export interface RedisServerOptions {
+  /** The flag that sets the port, for error messages. */
+  readonly flag?: string;
+  /** The default is the table of the data ports. */
+  readonly commands?: ReadonlyMap<string, Command>;
+}
+
+export class RedisServer {
+  private readonly flag: string;
+  private readonly server: Server;
+  private readonly sockets = new AcceptedSockets();
+  private readonly node: RedisNode;
+  private readonly logger: Logger;
+  private readonly connections = new Set<RedisConnection>();
+  private readonly clients = new Set<RedisClient>();
+  private readonly shared: SharedByConnections;
+  private readonly waitingForSpace = new Set<RedisConnection>();
+  private readonly waitingForTime = new Set<RedisConnection>();
+  /** Of this turn of the event loop; undefined while there has been no long pipeline. */
+  private pipelinesUntilMs: number | undefined;
+  private dueForFlush: RedisConnection[] = [];
+  private plannedForFlush: RedisConnection[] = [];
+  private readonly stats = new CommandStats();
+  private onEmpty: (() => void) | undefined;
+
+  constructor(node: RedisNode, logger: Logger, guard: PortGuard = OPEN_PORT, options: RedisServerOptions = {}) {
+    this.flag = options.flag ?? '--redis-listen';
+    this.node = node;
+    this.logger = logger;
+    this.shared = {
+      commands: options.commands ?? COMMANDS,
+      output: new ReplyBuffer(),
+      logger,
+      memory: new InputMemory(LIMITS.maxLargeBytesInFlight, eventLoopScheduler),
+      inProgress: 0,
+      hasTimeFor: (connection) => this.hasTimeFor(connection),
+      waitForSpace: (connection) => void this.waitingForSpace.add(connection),
+      onAnswered: () => this.onAnswered(),
+      flushLater: (connection) => this.flushLater(connection),
+      flushInTime: (connection) => this.flushInTime(connection),
+      onClosed: (connection) => this.onClosed(connection),
+    };
+    const accept = guard.watch((socket, identity) => this.onConnection(socket, identity));
+    this.server = createServer({ allowHalfOpen: true, keepAlive: true }, accept);
+    this.sockets.watch(this.server);
+  }
+
+  get connected(): readonly Connected[] {
+    const protocol = PROTOCOLS[this.node.serverMode];
+    return [...this.clients].map(({ authContext: { from, user }, isListening }) => {
+      return { from, protocol, user: user?.name ?? '', listening: Number(isListening) };
+    });
+  }
+
+  /** Resolves with the port. Rejects with PORT_IN_USE or CONFIG_INVALID. */
+  async listen(address: string): Promise<number> {
+    const { host, port } = parseAddress(address) ?? {};
+    assert(host !== undefined && port !== undefined, 'addresses of a configuration are valid');
+    await new Promise<void>((resolve, reject) => {
+      this.server.once('error', (error) => reject(listenError(error, address, this.flag)));
+      this.server.listen({ host, port, backlog: 4096 }, resolve);
+    });
+    this.server.on('error', (error) => this.logger.error(errorFields(error), 'the Redis port failed'));
+    const bound = this.server.address();
+    assert(bound !== null && typeof bound === 'object', 'a server that listens has a port');
+    return bound.port;
+  }
+
+  /** Takes nothing more in, answers what has been begun, and hangs up. After `graceMs` at the latest everything is cut off. */
+  async close(graceMs: number): Promise<void> {
+    if (this.server.listening) this.server.close();
+    for (const connection of this.connections) connection.shutDown();
+    if (this.connections.size > 0) await this.emptied(graceMs);
+    // Nobody has heard of the rest yet.
+    await this.sockets.end(0);
+  }
+
+  /** Closes the connections that are at least `minAgeMs` old, each after its running commands. Returns their number. */
+  disconnectClients(minAgeMs: number): number {
+    const latestMs = performance.now() - minAgeMs;
+    const old = [...this.connections].filter(({ client }) => client.connectedAtMs <= latestMs);
+    for (const connection of old) connection.shutDown();
+    return old.length;
+  }
+
+  private async emptied(graceMs: number): Promise<void> {
+    const empty = new Promise<void>((resolve) => {
+      this.onEmpty = resolve;
+    });
+    const timer = setTimeout(() => {
+      for (const connection of [...this.connections]) connection.cutOff();
+    }, graceMs);
+    await empty;
+    clearTimeout(timer);
+  }
+
+  private onConnection(socket: Socket, identity: Identity): void {
+    if (identity.excess !== undefined || this.connections.size >= LIMITS.maxRedisConnections) {
+      socket.on('error', () => socket.destroy());
+      // Closing with unread input would reset the connection, and could cost the client this reply.
+      socket.resume().end('-ERR max number of clients reached\r\n');
+      return;
+    }
+    const address = `${socket.remoteAddress}:${socket.remotePort}`;
+    const localAddress = `${socket.localAddress}:${socket.localPort}`;
+    const id = ++this.stats.connections;
+    const { node, stats, clients: others } = this;
+    const authContext = new AuthContext(node.service.access, {
+      identity,
+      from: socket.remoteAddress ?? '',
+      port: socket.remotePort,
+      needsUser: node.servesUsersOnly,
+    });
+    const client = new RedisClient({ id, node, address, localAddress, others, stats, authContext });
+    this.clients.add(client);
+    this.connections.add(new RedisConnection(client, socket, this.shared));
+  }
+
+  private onClosed(connection: RedisConnection): void {
+    this.connections.delete(connection);
+    this.clients.delete(connection.client);
+    this.waitingForSpace.delete(connection);
+    if (this.connections.size === 0) this.onEmpty?.();
+  }
+
+  private hasTimeFor(connection: RedisConnection): boolean {
+    if (this.pipelinesUntilMs === undefined) {
+      this.pipelinesUntilMs = performance.now() + PIPELINES_MS;
+      setImmediate(() => this.onNextIteration());
+    }
+    if (performance.now() < this.pipelinesUntilMs) return true;
+    this.waitingForTime.add(connection);
+    return false;
+  }
+
+  private onNextIteration(): void {
+    const waiting = [...this.waitingForTime];
+    this.waitingForTime.clear();
+    this.pipelinesUntilMs = undefined;
+    for (const connection of waiting) connection.advance();
+  }
+
+  /** Connections that wait for others take turns, first come first served. */
+  private onAnswered(): void {
+    if (this.waitingForSpace.size === 0 || this.shared.inProgress > LIMITS.maxRedisRequestsInFlight / 2) return;
+    const waiting = [...this.waitingForSpace];
+    this.waitingForSpace.clear();
+    setImmediate(() => {
+      for (const connection of waiting) connection.advance();
+    });
+  }
+
+  private flushInTime(connection: RedisConnection): void {
+    if (this.plannedForFlush.push(connection) > 1) return;
+    setTimeout(() => {
+      const planned = this.plannedForFlush;
+      this.plannedForFlush = [];
+      for (const one of planned) one.flushPlanned();
+    }, LONGEST_WAIT_MS);
+  }
+
+  private flushLater(connection: RedisConnection): void {
+    if (this.dueForFlush.push(connection) > 1) return;
+    eventLoopScheduler.whenGathered(() => {
+      const due = this.dueForFlush;
+      this.dueForFlush = [];
+      for (const one of due) one.flushAndGoOn();
+    });
+  }
+}
+
+function listenError(error: NodeJS.ErrnoException, address: string, flag: string): DcacheError {
+  const where = `the Redis port ${address}`;
+  if (error.code === 'EADDRINUSE') {
+    const way = `stop it, choose another address with ${flag}, or do without: ${flag} off`;
+    return new DcacheError('PORT_IN_USE', `${where} is taken by another process; ${way}`, { cause: error });
+  }
+  return new DcacheError('CONFIG_INVALID', `${where} cannot be opened: ${error.message}`, { cause: error });
+}

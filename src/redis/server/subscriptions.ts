@@ -1,0 +1,97 @@
+/** What one connection listens to, and how it is told. */
+import { toLatin1 } from '../../base/bytes.js';
+import type { AuthContext } from '../../service/access.js';
+import type { Message, Subject, Subscriber } from '../../links/pubsub/channels.js';
+import { type Protocol, type Reply, writtenReply } from '../resp/replies.js';
+
+/** Redis' words for each kind. */
+const WORDS = {
+  channel: { begun: 'subscribe', ended: 'unsubscribe', message: 'message' },
+  pattern: { begun: 'psubscribe', ended: 'punsubscribe', message: 'pmessage' },
+  shard: { begun: 'ssubscribe', ended: 'sunsubscribe', message: 'smessage' },
+} as const satisfies Record<Subject, unknown>;
+
+/** The source of a port's messages: the cluster's channels, or the events of a Sentinel port. */
+export interface Broker {
+  /** Resolves when the subscriber receives everything that is published from then on. */
+  subscribe(subject: Subject, names: readonly Uint8Array[], subscriber: Subscriber): Promise<void>;
+  unsubscribe(subject: Subject, names: readonly Uint8Array[], subscriber: Subscriber): void;
+  mayUse(authContext: AuthContext, name: Uint8Array, subject?: Subject): boolean;
+}
+
+export interface SubscriptionsDeps {
+  readonly broker: Broker;
+  readonly authContext: AuthContext;
+  readonly protocol: () => Protocol;
+  /** Sends what was not asked for. */
+  readonly push: (bytes: Uint8Array) => void;
+}
+
+export class Subscriptions implements Subscriber {
+  private readonly deps: SubscriptionsDeps;
+  /** By their text. */
+  private readonly names: Readonly<Record<Subject, Map<string, Uint8Array>>> = {
+    channel: new Map(),
+    pattern: new Map(),
+    shard: new Map(),
+  };
+
+  constructor(deps: SubscriptionsDeps) {
+    this.deps = deps;
+  }
+
+  count(subject: Subject): number {
+    return this.names[subject].size;
+  }
+
+  get isEmpty(): boolean {
+    return this.count('channel') + this.count('pattern') + this.count('shard') === 0;
+  }
+
+  /** Resolves when it hears what is published at any node. */
+  async add(subject: Subject, names: readonly Uint8Array[]): Promise<Reply> {
+    const told = names.map((name) => {
+      this.names[subject].set(toLatin1(name), name);
+      return this.tellOf(subject, WORDS[subject].begun, name);
+    });
+    await this.deps.broker.subscribe(subject, names, this);
+    return { type: 'several', replies: told };
+  }
+
+  /** @param names none: all */
+  remove(subject: Subject, names: readonly Uint8Array[]): Reply {
+    const known = this.names[subject];
+    const { ended } = WORDS[subject];
+    const gone = names.length > 0 ? names : [...known.values()];
+    if (gone.length === 0) return this.tellOf(subject, ended, null);
+    this.deps.broker.unsubscribe(subject, gone, this);
+    const replies = gone.map((name) => {
+      known.delete(toLatin1(name));
+      return this.tellOf(subject, ended, name);
+    });
+    return { type: 'several', replies };
+  }
+
+  removeAll(): void {
+    for (const subject of ['channel', 'pattern', 'shard'] as const) this.remove(subject, []);
+  }
+
+  onMessage(message: Message, pattern: Uint8Array | undefined): void {
+    const { broker, authContext, push, protocol } = this.deps;
+    // Users change while connections stand.
+    if (!broker.mayUse(authContext, message.channel)) return;
+    const version = protocol();
+    const name = pattern === undefined ? version : `${version} ${toLatin1(pattern)}`;
+    push(message.inForm(name, () => writtenReply(replyOf(message, pattern), version)));
+  }
+
+  private tellOf(subject: Subject, word: string, name: Uint8Array | null): Reply {
+    const total = subject === 'shard' ? this.count('shard') : this.count('channel') + this.count('pattern');
+    return { type: 'push', items: [word, name, total] };
+  }
+}
+
+function replyOf({ isSharded, channel, data }: Message, pattern: Uint8Array | undefined): Reply {
+  if (pattern !== undefined) return { type: 'push', items: [WORDS.pattern.message, pattern, channel, data] };
+  return { type: 'push', items: [WORDS[isSharded ? 'shard' : 'channel'].message, channel, data] };
+}

@@ -1,0 +1,205 @@
+/**
+ * A batch of writes as the data of one log entry: the unit in which the router proposes and the store applies.
+ *
+ *   batch   := ENTRY_KIND.writes format(1 byte) timeMs(varint) offset rules count(varint) mark(varint)* count(varint) write*
+ *   offset  := clockOffsetMs(varint) in format 5; earlier formats have none, and mean 0
+ *   rules   := 0(1 byte) | (1 | 2)(1 byte) maxBytes(varint, 0: no cap) policy(1 byte)        2: `knowsCollections`
+ *   write   := kind(1 byte) fields
+ *
+ * `timeMs` is the proposing leader's clock; time to live counts from it (docs/raft.md). An empty batch only
+ * moves the time on. The leader's memory rules are in a batch when the store has others. The format is on disk: a change
+ * takes a new format number.
+ */
+import { ENTRY_KIND } from '../../base/entry-kind.js';
+import { ByteReader, MalformedBytes } from '../../base/byte-reader.js';
+import { ByteWriter } from '../../base/byte-writer.js';
+import { decodeWrite, encodeWrite, isOfVersion2 } from '../commands/commands.js';
+import type { EvictionPolicy, MemoryRules } from '../reclaim/memory-cap.js';
+import { loggedKeyAndValueBytes, type LoggedWrite } from './logged-writes.js';
+import { requestBytes } from '../requests.js';
+
+/** Written only with a clock offset, which needs cluster version 7. */
+const FORMAT = 5;
+const WITHOUT_OFFSET = 4;
+/** What format 3 can say is still written in it: nodes of cluster version 1 read no other. */
+const BEFORE_VERSION_2 = 3;
+/** Format 2 has no pieces of large values; what it has is the same. */
+const OLDEST_FORMAT = 2;
+
+/** Beside those of the commands (commands/). */
+const KIND = { piece: 7, finish: 8, drop: 9, repack: 18 } as const;
+const POLICY = { noeviction: 0, lru: 1, ttl: 2 } as const;
+/** From cluster version 4 on. */
+const LRU_KEEPS_LARGE = 3;
+/** From cluster version 5 on. */
+const KNOWS_COLLECTIONS = 2;
+
+export interface WriteBatch {
+  readonly timeMs: number;
+  /** How far `timeMs` is ahead of the leader's wall clock (log-clock.ts); left out if it is 0. */
+  readonly clockOffsetMs?: number;
+  /** In force from this batch on; undefined: those before. */
+  readonly memoryRules: MemoryRules | undefined;
+  /** What the leader's `takeReadMarks` gave: signed 32-bit integers. */
+  readonly readMarks: readonly number[];
+  readonly writes: readonly LoggedWrite[];
+}
+
+/** Most bytes that one write adds to a batch beyond its key and value. */
+export const WRITE_OVERHEAD_BYTES = 48;
+
+/** An entry of the caller's own; the writes' buffers are copied. */
+export function encodeWriteBatch(batch: WriteBatch): Uint8Array<ArrayBuffer> {
+  let size = 48 + 5 * batch.readMarks.length;
+  for (const write of batch.writes) size += loggedBytes(write);
+  const writer = new ByteWriter(size);
+  const { clockOffsetMs = 0 } = batch;
+  const format = clockOffsetMs > 0 ? FORMAT : batch.writes.some(needsFormat4) ? WITHOUT_OFFSET : BEFORE_VERSION_2;
+  writer.uint8(ENTRY_KIND.writes).uint8(format).varint(batch.timeMs);
+  if (clockOffsetMs > 0) writer.varint(clockOffsetMs);
+  encodeRules(writer, batch.memoryRules);
+  writer.varint(batch.readMarks.length);
+  for (const mark of batch.readMarks) writer.varint(mark >>> 0);
+  writer.varint(batch.writes.length);
+  for (const write of batch.writes) encodeLogged(writer, write);
+  // To copy a large value once more costs more than the few bytes that were reckoned too much.
+  return (size - writer.length) * 16 < size ? writer.finishView() : writer.finish();
+}
+
+/** Throws MalformedBytes. Keys and values are views into `bytes`, which must not change as long as they are in use. */
+export function decodeWriteBatch(bytes: Uint8Array): WriteBatch {
+  const reader = new ByteReader(bytes);
+  if (reader.uint8() !== ENTRY_KIND.writes) throw new MalformedBytes('not a write batch');
+  const format = reader.uint8();
+  if (format < OLDEST_FORMAT || format > FORMAT) {
+    throw new MalformedBytes(`write batch of format ${format}, this version reads ${OLDEST_FORMAT} to ${FORMAT}`);
+  }
+  const timeMs = reader.varint();
+  const clockOffsetMs = format > WITHOUT_OFFSET ? reader.varint() : 0;
+  const memoryRules = decodeRules(reader);
+  const markCount = reader.varint();
+  const readMarks: number[] = [];
+  for (let i = 0; i < markCount; i++) readMarks.push(reader.varint() | 0);
+  const count = reader.varint();
+  const writes: LoggedWrite[] = [];
+  for (let i = 0; i < count; i++) writes.push(decodeLogged(reader));
+  reader.end();
+  const batch = { timeMs, memoryRules, readMarks, writes };
+  return clockOffsetMs > 0 ? { ...batch, clockOffsetMs } : batch;
+}
+
+function loggedBytes(write: LoggedWrite): number {
+  switch (write.type) {
+    case 'piece':
+    case 'finish':
+    case 'drop':
+    case 'repack':
+      return loggedKeyAndValueBytes(write) + WRITE_OVERHEAD_BYTES;
+    default:
+      return requestBytes(write) + WRITE_OVERHEAD_BYTES;
+  }
+}
+
+function needsFormat4(write: LoggedWrite): boolean {
+  switch (write.type) {
+    case 'piece':
+    case 'drop':
+      return false;
+    case 'repack':
+      return true;
+    case 'finish':
+      return isOfVersion2(write.write);
+    default:
+      return isOfVersion2(write);
+  }
+}
+
+function encodeLogged(writer: ByteWriter, write: LoggedWrite): void {
+  switch (write.type) {
+    case 'piece':
+      writer.uint8(KIND.piece).varint(write.upload).varint(write.totalBytes).varint(write.at);
+      writer.lengthAndBytes(write.key).lengthAndBytes(write.bytes);
+      return;
+    case 'finish':
+      writer.uint8(KIND.finish).varint(write.upload).varint(write.totalBytes);
+      return encodeWrite(writer, write.write);
+    case 'drop':
+      writer.uint8(KIND.drop).varint(write.upload);
+      return;
+    case 'repack':
+      writer.uint8(KIND.repack).lengthAndBytes(write.key).varint(write.version);
+      writer.lengthAndBytes(write.value).uint8(write.isPacked ? 1 : 0);
+      return;
+    default:
+      encodeWrite(writer, write);
+  }
+}
+
+function decodeLogged(reader: ByteReader): LoggedWrite {
+  switch (reader.peek()) {
+    case KIND.piece: {
+      reader.uint8();
+      const upload = reader.varint();
+      const totalBytes = reader.varint();
+      const at = reader.varint();
+      const key = reader.lengthAndBytes();
+      return { type: 'piece', upload, key, totalBytes, at, bytes: reader.lengthAndBytes() };
+    }
+    case KIND.finish: {
+      reader.uint8();
+      const upload = reader.varint();
+      const totalBytes = reader.varint();
+      const write = decodeWrite(reader);
+      if (write.type === 'set' || write.type === 'append' || write.type === 'overwrite')
+        return { type: 'finish', upload, totalBytes, write };
+      throw new MalformedBytes(`a ${write.type} has no value that could have come in pieces`);
+    }
+    case KIND.repack: {
+      reader.uint8();
+      const key = reader.lengthAndBytes();
+      const version = reader.varint();
+      return { type: 'repack', key, version, value: reader.lengthAndBytes(), isPacked: reader.uint8() === 1 };
+    }
+    case KIND.drop:
+      reader.uint8();
+      return { type: 'drop', upload: reader.varint() };
+    default:
+      return decodeWrite(reader);
+  }
+}
+
+function encodeRules(writer: ByteWriter, rules: MemoryRules | undefined): void {
+  writer.uint8(rules === undefined ? 0 : rules.knowsCollections === true ? KNOWS_COLLECTIONS : 1);
+  if (rules === undefined) return;
+  writer
+    .varint(rules.maxBytes === Infinity ? 0 : rules.maxBytes)
+    .uint8(rules.keepsLarge === true ? LRU_KEEPS_LARGE : POLICY[rules.policy]);
+}
+
+function decodeRules(reader: ByteReader): MemoryRules | undefined {
+  const form = reader.uint8();
+  if (form === 0) return undefined;
+  return form === KNOWS_COLLECTIONS ? { ...decodeCap(reader), knowsCollections: true } : decodeCap(reader);
+}
+
+function decodeCap(reader: ByteReader): MemoryRules {
+  const told = reader.varint();
+  const maxBytes = told === 0 ? Infinity : told;
+  const kind = reader.uint8();
+  return kind === LRU_KEEPS_LARGE
+    ? { maxBytes, policy: 'lru', keepsLarge: true }
+    : { maxBytes, policy: decodePolicy(kind) };
+}
+
+function decodePolicy(kind: number): EvictionPolicy {
+  switch (kind) {
+    case POLICY.noeviction:
+      return 'noeviction';
+    case POLICY.lru:
+      return 'lru';
+    case POLICY.ttl:
+      return 'ttl';
+    default:
+      throw new MalformedBytes(`eviction policy of unknown kind ${kind}`);
+  }
+}

@@ -1,0 +1,119 @@
+/**
+ * Values too large for one record. The value lies in fragments 0..count-1, found in the index by (key, version, number);
+ * the record under the key itself, the head, says where they belong together:
+ *
+ *   version of the fragments 6 | count 4 | length of the whole value 6
+ *
+ * The head's own version may be newer: changing an expiry writes a new head over the same fragments.
+ */
+import { assert } from '../../base/assert.js';
+import { segmentOf } from './layout.js';
+import { read48, type RecordView, write48 } from './record.js';
+
+export const HEAD_VALUE_BYTES = 16;
+
+export interface HeadValue {
+  readonly version: number;
+  readonly count: number;
+  readonly valueBytes: number;
+}
+
+export function encodeHeadValue(head: HeadValue): Uint8Array {
+  const bytes = new Uint8Array(HEAD_VALUE_BYTES);
+  write48(bytes, 0, head.version);
+  new DataView(bytes.buffer).setUint32(6, head.count, true);
+  write48(bytes, 10, head.valueBytes);
+  return bytes;
+}
+
+/** Reads the head's value in `view`, whose kind is `head`. */
+export function decodeHeadValue(view: RecordView): HeadValue {
+  const { bytes, keyEnd } = view;
+  return {
+    version: read48(bytes, keyEnd),
+    count: new DataView(bytes.buffer, bytes.byteOffset + keyEnd + 6, 4).getUint32(0, true),
+    valueBytes: read48(bytes, keyEnd + 10),
+  };
+}
+
+/**
+ * Fragments whose head is not written yet: pieces of a large value under way, few and short-lived, so an object each. They
+ * are in the index but belong to no visible value. The head's Put adopts them; the owner of an abandoned upload, or a
+ * new primary, drops them.
+ */
+export interface HeadlessFragment {
+  readonly tag: number;
+  readonly location: number;
+  readonly sizeBytes: number;
+  /** Version of the value that the fragment belongs to. */
+  readonly version: number;
+}
+
+export class HeadlessFragments {
+  private readonly byLocation = new Map<number, HeadlessFragment>();
+  private totalBytes = 0;
+
+  get count(): number {
+    return this.byLocation.size;
+  }
+
+  get bytes(): number {
+    return this.totalBytes;
+  }
+
+  add(fragment: HeadlessFragment): void {
+    assert(!this.byLocation.has(fragment.location), 'a fragment is added once');
+    this.byLocation.set(fragment.location, fragment);
+    this.totalBytes += fragment.sizeBytes;
+  }
+
+  has(location: number): boolean {
+    return this.byLocation.has(location);
+  }
+
+  get(location: number): HeadlessFragment | undefined {
+    return this.byLocation.get(location);
+  }
+
+  clear(): void {
+    this.byLocation.clear();
+    this.totalBytes = 0;
+  }
+
+  /** The fragments of the value written at `version` under these tags have their head: they are headless no more. */
+  adopt(version: number, tags: ReadonlySet<number>): void {
+    for (const fragment of this.byLocation.values()) {
+      if (fragment.version === version && tags.has(fragment.tag)) this.forget(fragment.location);
+    }
+  }
+
+  /** Forgets a fragment that got its head or was removed; nothing happens for others. */
+  forget(location: number): void {
+    const fragment = this.byLocation.get(location);
+    if (fragment === undefined) return;
+    this.byLocation.delete(location);
+    this.totalBytes -= fragment.sizeBytes;
+  }
+
+  moved(from: number, to: number): void {
+    const fragment = this.byLocation.get(from);
+    if (fragment === undefined) return;
+    this.byLocation.delete(from);
+    this.byLocation.set(to, { ...fragment, location: to });
+  }
+
+  /** How much of each segment they are, by its number. */
+  bytesBySegment(): ReadonlyMap<number, number> {
+    const bytes = new Map<number, number>();
+    for (const { location, sizeBytes } of this.byLocation.values()) {
+      const number = segmentOf(location);
+      bytes.set(number, (bytes.get(number) ?? 0) + sizeBytes);
+    }
+    return bytes;
+  }
+
+  /** In order of location. */
+  list(): HeadlessFragment[] {
+    return [...this.byLocation.values()].sort((a, b) => (a.location >>> 0) - (b.location >>> 0));
+  }
+}

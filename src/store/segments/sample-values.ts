@@ -1,0 +1,42 @@
+/** Values of some stores, chosen at random: keys lie in the order of their hashes, so whoever is next to a random tag is a random one. */
+import { MAX_PACKED_VALUE_BYTES } from '../../compression/value-packer.js';
+import { IndexCursor } from '../index/hash-index.js';
+import { RECORD_PACKED, RECORD_VALUE, RecordView } from './record.js';
+import type { SegmentStore } from './segment-store.js';
+
+/** In vain: large values, and those whose bytes are elsewhere. */
+const MOST_MISSES = 1_000;
+const MOST_VALUES = 10_000;
+
+/** In memory of their own, together at most `mostBytes`. @param random from 0 to below 1 */
+export function sampleValues(
+  stores: readonly SegmentStore[],
+  mostBytes: number,
+  random: () => number,
+): readonly Uint8Array[] {
+  const values: Uint8Array[] = [];
+  let [bytes, misses] = [0, 0];
+  while (bytes < mostBytes && values.length < MOST_VALUES && misses < MOST_MISSES) {
+    const store = stores[Math.floor(random() * stores.length)];
+    const value = store === undefined ? undefined : valueNear(store, Math.floor(random() * 2 ** 32) - 2 ** 31);
+    if (value === undefined) misses++;
+    else {
+      bytes += value.length;
+      values.push(value);
+    }
+  }
+  return values;
+}
+
+function valueNear({ partition, entry }: SegmentStore, tag: number): Uint8Array | undefined {
+  const cursor = new IndexCursor();
+  if (!partition.index.seek(cursor, tag) || !partition.isReadable(cursor.location)) return undefined;
+  partition.readAt(cursor.location, RECORD);
+  if (RECORD.kind !== RECORD_VALUE && RECORD.kind !== RECORD_PACKED) return undefined;
+  partition.readAt(cursor.location, partition.found);
+  entry.tag = cursor.tag;
+  entry.location = cursor.location;
+  return entry.valueBytes > MAX_PACKED_VALUE_BYTES ? undefined : entry.copyOfValue();
+}
+
+const RECORD = new RecordView();

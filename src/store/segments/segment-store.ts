@@ -1,0 +1,524 @@
+/**
+ * The store of one copy of the data: keys and values in, decisions about their place made here. It is a function of
+ * the calls that change it, in their order, with the times and versions they carry; so replicas in raft mode that
+ * apply one log hold byte-identical stores (`stateHash`), cleaning, expiry and eviction included.
+ *
+ * The clock is an argument. It never runs backwards in here: an earlier time than the largest seen counts as that.
+ * Look-ups change nothing. A change that cannot be made throws a DcacheError and leaves every value as it was.
+ */
+import { assert } from '../../base/assert.js';
+import { DcacheError } from '../../base/errors.js';
+import { LIMITS } from '../../base/limits.js';
+import { ValuePacker } from '../../compression/value-packer.js';
+import { Cleaner } from '../reclaim/cleaner.js';
+import { NONE_MARKED } from '../databases.js';
+import { Expirer, PartialDeletes } from '../reclaim/expirer.js';
+import { Evictor } from '../reclaim/evictor.js';
+import { HEAD_VALUE_BYTES } from './fragments.js';
+import { HashStore } from '../hashes/hash-store.js';
+import { type Location, segmentOf, STANDARD_LAYOUT } from './layout.js';
+import type { LocationCommands } from './location-commands.js';
+import { type EvictionPolicy, MemoryCap } from '../reclaim/memory-cap.js';
+import { PartitionStore } from './partition-store.js';
+import { Placement } from './placement.js';
+import {
+  beginsKey,
+  type KeyRecordKind,
+  MAX_48_BITS,
+  RECORD_HEAD,
+  RECORD_PACKED,
+  RECORD_VALUE,
+  recordBytes,
+  RecordRefs,
+  RecordView,
+} from './record.js';
+import { Reclaim, type ReliefTerms, type WantedSegment } from '../reclaim/reclaim.js';
+import { SpaceAllocator } from '../reclaim/space-allocator.js';
+import { SlabPool } from './slab-pool.js';
+import { type FragmentRun, Values } from './values.js';
+import { StoredEntry } from './stored-entry.js';
+import type { Condition, LookUp, SegmentStoreOptions, StoreCounters } from './store-options.js';
+
+/** Cleaning does up to this many bytes of moves for a byte written: enough for victims that are 7/8 live. */
+const CLEANING_PER_BYTE = 8;
+const EXPIRY_PER_WRITE_BYTES = 128;
+/** Counted for a change beside its record, so that deletes clean as well. */
+const CHANGE_BYTES = 32;
+export class SegmentStore {
+  readonly partition: PartitionStore;
+  private readonly commands: LocationCommands;
+  readonly cap: MemoryCap;
+  readonly placement: Placement;
+  readonly cleaner: Cleaner;
+  readonly values: Values;
+  readonly hashes: HashStore;
+  readonly expirer: Expirer;
+  readonly evictor: Evictor;
+  readonly room: SpaceAllocator;
+  /** What makes memory free where it is shared with other stores, in ecc mode. */
+  private readonly reclaim: Reclaim;
+  /** What the last look-up that was a hit found; valid until the next look-up or change. */
+  readonly entry: StoredEntry;
+  readonly pool: SlabPool;
+  private readonly maxKeyBytes: number;
+  private readonly maxValueBytes: number;
+  private readonly refs = new RecordRefs();
+  private readonly view = new RecordView();
+  private readonly makeSpaceFor = (sizeBytes: number): void => this.room.makeSpace(sizeBytes);
+  /** The largest time seen. */
+  private clock = 0;
+  /** How far the store's clock is ahead of the wall clock (log-clock.ts). It is replicated together with the clock. */
+  clockOffsetMs = 0;
+  /** While a change has to be one step for those who follow it: cleaning is left to `catchUp`, which does it for `owedBytes`. */
+  leavesCleaning = false;
+  private owedBytes = 0;
+  /** How often segments were given up here. No part of the state. */
+  losses = 0;
+
+  constructor(options: SegmentStoreOptions) {
+    this.maxKeyBytes = options.maxKeyBytes ?? LIMITS.maxKeyBytes;
+    this.maxValueBytes = options.maxValueBytes ?? LIMITS.maxValueBytes;
+    this.partition =
+      options.partition ??
+      new PartitionStore(options.pool ?? new SlabPool(), options.layout ?? STANDARD_LAYOUT, options.hash);
+    this.pool = this.partition.pool;
+    assert(
+      this.partition.table.layout.largestBytes >= 2 * this.maxKeyBytes,
+      'the largest key fits a segment with a fragment',
+    );
+    const commands = options.intercept?.(this.partition) ?? this.partition;
+    this.commands = commands;
+    this.cap = new MemoryCap(this.partition);
+    this.cap.restore(options.maxBytes ?? Infinity, options.policy ?? 'noeviction', 0);
+    this.placement = new Placement(this.partition, commands, this.cap);
+    this.cleaner = new Cleaner(this.partition, commands, this.cap, this.placement, options.cleansAtRest);
+    this.values = new Values(this.partition, commands, this.placement, this.cap);
+    const partialDeletes = new PartialDeletes(this.partition, this.values);
+    this.expirer = new Expirer(this.partition, partialDeletes, this.values.remains);
+    const { partition, cap, placement, cleaner, values } = this;
+    this.evictor = new Evictor({ partition, commands, cap, placement, cleaner, values, partialDeletes });
+    this.room = new SpaceAllocator(this);
+    this.hashes = new HashStore({ partition, commands, cap, placement, room: this.room, values });
+    this.reclaim = new Reclaim({ cap, cleaner, expirer: this.expirer, evictor: this.evictor, room: this.room });
+    this.entry = new StoredEntry(this.partition, this.values, options.packer ?? new ValuePacker());
+    this.adopt(options.state);
+  }
+
+  /** The largest time that a change has carried, in milliseconds. */
+  get clockMs(): number {
+    return this.clock;
+  }
+
+  /** What another store needs beside the partition, in order to go on with it. */
+  get counters(): StoreCounters {
+    const { keyCount, expiringBytes, largeValues, marked } = this.values;
+    const { liveFrom } = this.partition;
+    const { clock: clockMs, clockOffsetMs } = this;
+    return { clockMs, clockOffsetMs, keys: keyCount, expiringBytes, largeValues, liveFrom, marked };
+  }
+
+  /** Gives all memory back to the pool. The store is not to be used any more. */
+  dispose(): void {
+    for (const segment of this.partition.table.all()) segment.dropBytes();
+  }
+
+  /** Looks a key up at `nowMs`. On a hit `entry` describes the value. Changes nothing. */
+  lookUp(key: Uint8Array, nowMs: number): LookUp {
+    const { partition } = this;
+    const tag = partition.keyTag(key);
+    const location = partition.find(tag, key, 0, key.length);
+    if (location === 0) return 'miss';
+    if (this.isBroken(tag, location)) return 'miss';
+    const { expiresAtMs } = partition.found;
+    if (expiresAtMs > 0 && expiresAtMs <= Math.max(nowMs, this.clock)) return 'expired';
+    this.entry.tag = tag;
+    this.entry.location = location;
+    return 'hit';
+  }
+
+  /**
+   * As `lookUp`, of small values in one look at the index, whatever their time. What was sealed is checked. `unsure`: more than that is needed,
+   * or something is wrong.
+   */
+  glance(key: Uint8Array): 'hit' | 'miss' | 'unsure' {
+    const { partition, entry } = this;
+    const tag = partition.keyTag(key);
+    const location = partition.find(tag, key, 0, key.length);
+    entry.tag = tag;
+    // Another key may have the tag, or a bit of this one has flipped.
+    if (location === 0) return partition.index.first(tag) === 0 ? 'miss' : 'unsure';
+    const { kind } = partition.found;
+    if ((kind !== RECORD_VALUE && kind !== RECORD_PACKED) || !partition.isReadable(location)) return 'unsure';
+    entry.location = location;
+    return 'hit';
+  }
+
+  /**
+   * Gives `key` a value. Copies both, neither of which may be a view into this store. `version` is 0..2^48-1, `expiresAtMs` as
+   * well, 0 for never. False, and nothing changed, if `condition` does not hold.
+   * @param isPacked the value is as compression/value-packer.ts has made it
+   * @throws DcacheError KEY_TOO_LARGE, VALUE_TOO_LARGE, STORE_FULL
+   */
+  set(
+    key: Uint8Array,
+    value: Uint8Array,
+    version: number,
+    nowMs: number,
+    expiresAtMs = 0,
+    condition?: Condition,
+    isPacked = false,
+  ): boolean {
+    this.checkSizes(key, value.length);
+    assert(version >= 0 && version <= MAX_48_BITS && expiresAtMs <= MAX_48_BITS, 'versions and times have 48 bits');
+    const { partition } = this;
+    this.advanceClock(nowMs);
+    const tag = partition.keyTag(key);
+    if (condition !== undefined && !this.holds(condition, tag, key)) {
+      this.tidy(0);
+      return false;
+    }
+    const expires = expiresAtMs > 0;
+    const isLarge = value.length > partition.table.layout.fragmentAboveBytes;
+    assert(!isLarge || !isPacked, 'a packed value fits a record');
+    const kind = isLarge ? RECORD_HEAD : isPacked ? RECORD_PACKED : RECORD_VALUE;
+    const size = recordBytes(kind, key.length, isLarge ? HEAD_VALUE_BYTES : value.length, expires);
+    const totalBytes = isLarge ? this.largeBytes(key, value.length) : size;
+    this.room.admit(totalBytes, tag, key, this.clock);
+    if (isLarge) {
+      const run = this.values.beginRun(key, tag);
+      try {
+        this.values.addToRun(run, value, this.makeSpaceFor);
+        this.room.makeSpace(size);
+      } catch (error) {
+        this.values.dropRun(run);
+        throw error;
+      }
+      this.putRecord(kind, key, this.values.headOf(run), version, expiresAtMs, tag, size, size + run.fragmentBytes);
+    } else {
+      this.room.makeSpace(size);
+      this.putRecord(kind, key, value, version, expiresAtMs, tag, size, size);
+    }
+    this.tidy(totalBytes);
+    return true;
+  }
+
+  /**
+   * Whether a value of so many bytes can take the place of what the key has without anything else having to be done: it fits the open segment, and
+   * what is there, if anything, is small and not over. `setFast` may follow then, with no other look-up or change in between.
+   */
+  canSetFast(key: Uint8Array, valueBytes: number, nowMs: number): boolean {
+    const { partition, entry } = this;
+    const isSmall = key.length <= this.maxKeyBytes && valueBytes <= partition.table.layout.fragmentAboveBytes;
+    if (!isSmall || this.cap.isLimited) return false;
+    if (this.placement.availableBytes('write') < recordBytes(RECORD_VALUE, key.length, valueBytes, true)) return false;
+    const found = this.glance(key);
+    if (found === 'miss') entry.location = 0;
+    if (found !== 'hit') return found === 'miss';
+    const { expiresAtMs } = partition.found;
+    return expiresAtMs === 0 || expiresAtMs > Math.max(nowMs, this.clock);
+  }
+
+  /** As `set` at the store's time, after `canSetFast`, whose look-up it goes by. */
+  setFast(key: Uint8Array, value: Uint8Array, version: number, expiresAtMs: number, isPacked: boolean): void {
+    const { partition, refs } = this;
+    const { tag, location } = this.entry;
+    const kind = isPacked ? RECORD_PACKED : RECORD_VALUE;
+    const size = recordBytes(kind, key.length, value.length, expiresAtMs > 0);
+    let expiringBytes = expiresAtMs > 0 ? size : 0;
+    refs.clear();
+    if (location !== 0) {
+      refs.add(tag, location, partition.found.sizeBytes);
+      if (partition.found.expiresAtMs > 0) expiringBytes -= partition.found.sizeBytes;
+    }
+    const to = partition.append(this.placement.headOf('write'), kind, key, value, version, expiresAtMs, 0, size);
+    this.values.put(key, to, tag, refs, expiringBytes);
+    this.tidy(size);
+  }
+
+  /** Sees to it that what is stored may grow by `bytes`, by several writes that follow. @throws DcacheError STORE_FULL */
+  admitGrowth(bytes: number, mayUseReserve = false): void {
+    if (mayUseReserve) this.room.admitConsumerGrowth(bytes, this.clock);
+    else this.room.admitGrowth(bytes, this.clock);
+  }
+
+  /**
+   * Begins a value of `totalBytes` that comes in pieces: there is room for it now. Copies `key`. The value is visible when `setRun` has
+   * been called; a run that is not wanted any more is to be dropped. Several may be under way, for the same key as well.
+   * @throws DcacheError KEY_TOO_LARGE, VALUE_TOO_LARGE, STORE_FULL
+   */
+  beginRun(key: Uint8Array, totalBytes: number, nowMs: number): FragmentRun {
+    this.checkSizes(key, totalBytes);
+    this.advanceClock(nowMs);
+    const tag = this.partition.keyTag(key);
+    this.room.admit(this.largeBytes(key, totalBytes), tag, key, this.clock);
+    // A slice of a Buffer would be no copy.
+    return this.values.beginRun(new Uint8Array(key), tag);
+  }
+
+  /** Writes the next bytes of the value. @throws DcacheError STORE_FULL; the run is then to be dropped. */
+  addToRun(run: FragmentRun, bytes: Uint8Array): void {
+    this.values.addToRun(run, bytes, this.makeSpaceFor);
+    this.tidy(bytes.length);
+  }
+
+  /** As `set` with the value of the run. @throws DcacheError STORE_FULL; the run is then to be dropped. */
+  setRun(run: FragmentRun, version: number, nowMs: number, expiresAtMs: number): void {
+    this.advanceClock(nowMs);
+    const { key, tag, fragmentBytes } = run;
+    const size = recordBytes(RECORD_HEAD, key.length, HEAD_VALUE_BYTES, expiresAtMs > 0);
+    this.room.makeSpace(size);
+    this.putRecord(RECORD_HEAD, key, this.values.headOf(run), version, expiresAtMs, tag, size, size + fragmentBytes);
+    this.tidy(size);
+  }
+
+  /** Gives up what has been written of a run. */
+  dropRun(run: FragmentRun): void {
+    this.values.dropRun(run);
+    this.tidy(0);
+  }
+
+  /** Ends the value of `key`. False, and nothing changed, if there is none or `condition` does not hold. */
+  delete(key: Uint8Array, nowMs: number, condition?: Condition): boolean {
+    this.advanceClock(nowMs);
+    const { partition } = this;
+    const tag = partition.keyTag(key);
+    const location = partition.find(tag, key, 0, key.length);
+    let done = false;
+    if (location !== 0) {
+      const { expiresAtMs } = partition.found;
+      const expired = expiresAtMs > 0 && expiresAtMs <= this.clock;
+      if (expired || condition === undefined || this.holds(condition, tag, key)) {
+        partition.readAt(location, this.view);
+        done = !expired && !this.values.isBroken(tag, this.view);
+        this.values.remove(tag, location, this.view, expired ? 'expire' : 'delete');
+      }
+    }
+    this.tidy(0);
+    return done;
+  }
+
+  /**
+   * Changes when the value of `key` expires (0: never); a large value is not written again. `version` may be the one that it
+   * has. False if there is none, `condition` does not hold, or the value was itself evicted to make room.
+   * @throws DcacheError STORE_FULL
+   */
+  setExpiry(key: Uint8Array, expiresAtMs: number, version: number, nowMs: number, condition?: Condition): boolean {
+    assert(version >= 0 && version <= MAX_48_BITS && expiresAtMs <= MAX_48_BITS, 'versions and times have 48 bits');
+    this.advanceClock(nowMs);
+    const { partition } = this;
+    const tag = partition.keyTag(key);
+    const isThere = this.holds(condition ?? { type: 'present' }, tag, key) && this.holds({ type: 'present' }, tag, key);
+    if (!isThere) {
+      this.tidy(0);
+      return false;
+    }
+    // Making space may end the very segment that the value lies in.
+    const content = partition.found.value().slice();
+    const { kind, number } = partition.found;
+    assert(beginsKey(kind), 'a key was found by its first record');
+    const size = recordBytes(kind, key.length, content.length, expiresAtMs > 0);
+    this.room.makeSpace(size);
+    const old = partition.find(tag, key, 0, key.length);
+    if (old === 0) return false;
+    const oldSize = partition.found.sizeBytes;
+    const oldExpires = partition.found.expiresAtMs > 0;
+    const valueBytes = this.values.storedBytes(tag, old, partition.found);
+    this.refs.clear();
+    this.refs.add(tag, old, oldSize);
+    const expiringBytes = (expiresAtMs > 0 ? valueBytes - oldSize + size : 0) - (oldExpires ? valueBytes : 0);
+    const segment = this.placement.place('write', size);
+    const to = partition.append(segment, kind, key, content, version, expiresAtMs, number, size);
+    this.values.put(key, to, tag, this.refs, expiringBytes);
+    this.tidy(size);
+    return true;
+  }
+
+  /**
+   * Ends all keys at once, whose values have lower versions than `liveFrom`, and changes no record: the expirer clears them away, as it does with what
+   * is over. Returns how many there were.
+   */
+  flush(liveFrom: number): number {
+    const { keyCount, largeValues } = this.values;
+    this.partition.flush(liveFrom);
+    this.expirer.restartFromScratch();
+    this.values.restore(0, largeValues, 0, NONE_MARKED);
+    return keyCount;
+  }
+
+  /** Removes the fragments whose head was never written: what a primary that goes on for another does first, in its own epoch. */
+  dropHeadless(): void {
+    for (const { tag, location, sizeBytes } of this.partition.headless.list()) {
+      this.values.removeFragment(tag, location, sizeBytes, 'delete');
+    }
+  }
+
+  /**
+   * Ends everything in sealed segments whose bytes nobody has any more. `count` of keys is exact where no value has ever been written in
+   * fragments; else a fragment that is lost counts as a key.
+   */
+  lose(numbers: readonly number[]): void {
+    this.losses++;
+    this.values.news?.onAllChanged();
+    const byNumber = new Map(numbers.map((number) => [number, new RecordRefs()]));
+    for (const { tag, location } of this.partition.recordsIn(new Set(numbers))) {
+      byNumber.get(segmentOf(location))?.add(tag, location, 0);
+    }
+    for (const [number, records] of byNumber) {
+      this.commands.lose(number, records);
+      this.values.onLost(records.count);
+    }
+  }
+
+  /** Marks the value of a key that was read, for `lru`. A change like any other: replicas must be told alike. */
+  touch(key: Uint8Array): void {
+    this.touchTag(this.partition.keyTag(key));
+  }
+
+  /** Marks all that has this tag as read: four bytes name a key in a log, and a mark too many does no harm. */
+  touchTag(tag: number): void {
+    if (this.cap.policy !== 'lru') return;
+    const { index, table } = this.partition;
+    for (let location = index.first(tag); location !== 0; location = index.next(tag)) {
+      if (this.cap.isOfNode) table.countRead(location);
+      else table.touch(location);
+    }
+  }
+
+  /** Whether values have to go, and some may, to bring the store below a cap that was lowered. */
+  get hasToEvict(): boolean {
+    const { cap, values } = this;
+    if (!cap.isLimited || cap.policy === 'noeviction') return false;
+    return this.partition.table.liveBytes > cap.liveLimitBytes && (cap.policy === 'lru' || values.expiringBytes > 0);
+  }
+
+  /** Time goes on without a write: expiry, cleaning and a lowered cap get about `budgetBytes` of work. */
+  tick(nowMs: number, budgetBytes: number): void {
+    this.advanceClock(nowMs);
+    this.expirer.step(this.clock, budgetBytes);
+    if (this.hasToEvict) this.room.evictTo(this.cap.liveLimitBytes, budgetBytes);
+    this.cleaner.step(budgetBytes);
+    this.cap.settle();
+  }
+
+  /** As `Reclaim.step`. A change. */
+  relieve(nowMs: number, budgetBytes: number, terms: ReliefTerms = {}): boolean {
+    this.advanceClock(nowMs);
+    return this.reclaim.step(this.clock, budgetBytes, terms);
+  }
+
+  /** With `lru`: the rank of the segment that would be evicted next (`Segment.rank`); Infinity: there is nothing. Else 0. */
+  get coldestAt(): number {
+    return this.cap.policy === 'lru' ? this.evictor.lasting.coldestAt : 0;
+  }
+
+  /** As `Reclaim.wantedElsewhere`. Changes nothing. */
+  reclaimElsewhere(nowMs: number, isLastResort: boolean, mayEmpty = true): WantedSegment | undefined {
+    return this.reclaim.wantedElsewhere(Math.max(nowMs, this.clock), isLastResort, mayEmpty);
+  }
+
+  /** As `Reclaim.stepIn`. A change. */
+  relieveIn(wanted: WantedSegment, nowMs: number): void {
+    this.advanceClock(nowMs);
+    this.reclaim.stepIn(wanted, this.clock);
+  }
+
+  /**
+   * Changes the memory cap; Infinity for none. A cap below what is held is kept: until deletes, expiry or eviction have
+   * brought the store below it, in steps with the calls that follow, writes that need more are refused.
+   */
+  setCap(maxBytes: number, policy: EvictionPolicy, keepsLarge = false): void {
+    this.cap.policy = policy;
+    this.cap.keepsLarge = keepsLarge;
+    this.cap.setMaxBytes(maxBytes);
+  }
+
+  /** Everything that the commands of `partition` have left, and may be decided upon. */
+  private adopt(state: StoreCounters | undefined): void {
+    this.placement.adopt();
+    this.partition.nothingDueBeforeMs = 0;
+    this.partition.flush(state?.liveFrom ?? 0);
+    if (state === undefined) return;
+    this.clock = state.clockMs;
+    this.clockOffsetMs = state.clockOffsetMs;
+    this.values.restore(state.expiringBytes, state.largeValues, state.keys, state.marked);
+  }
+
+  private largeBytes(key: Uint8Array, valueBytes: number): number {
+    return Values.largeBytes(key.length, valueBytes, this.partition.table.layout.largestBytes - key.length);
+  }
+
+  /** @throws DcacheError KEY_TOO_LARGE, VALUE_TOO_LARGE */
+  checkSizes(key: Uint8Array, valueBytes: number): void {
+    if (key.length === 0 || key.length > this.maxKeyBytes) {
+      throw new DcacheError('KEY_TOO_LARGE', `the key has ${key.length} bytes; 1 to ${this.maxKeyBytes} are allowed`);
+    }
+    if (valueBytes > this.maxValueBytes) {
+      throw new DcacheError('VALUE_TOO_LARGE', `the value has ${valueBytes} bytes; the limit is ${this.maxValueBytes}`);
+    }
+  }
+
+  /** Returns the store's time then. */
+  advanceClock(nowMs: number): number {
+    if (nowMs > this.clock) this.clock = nowMs;
+    return this.clock;
+  }
+
+  private holds(condition: Condition, tag: number, key: Uint8Array): boolean {
+    const { found } = this.partition;
+    const location = this.partition.find(tag, key, 0, key.length);
+    const isThere =
+      location !== 0 && !this.isBroken(tag, location) && (found.expiresAtMs === 0 || found.expiresAtMs > this.clock);
+    switch (condition.type) {
+      case 'absent':
+        return !isThere;
+      case 'present':
+        return isThere;
+      case 'version':
+        return isThere && found.version === condition.version;
+    }
+  }
+
+  /** Whether the value in `found` at `location` has lost a fragment, so that it counts for nothing. `found` stays as it is. */
+  private isBroken(tag: number, location: Location): boolean {
+    const { found } = this.partition;
+    if (found.kind !== RECORD_HEAD) return false;
+    this.partition.readAt(location, this.view);
+    const isBroken = this.values.isBroken(tag, this.view);
+    this.partition.readAt(location, found);
+    return isBroken;
+  }
+
+  private putRecord(
+    kind: KeyRecordKind,
+    key: Uint8Array,
+    content: Uint8Array,
+    version: number,
+    expiresAtMs: number,
+    tag: number,
+    size: number,
+    totalBytes: number,
+  ): void {
+    const segment = this.placement.place('write', size);
+    const to = this.partition.append(segment, kind, key, content, version, expiresAtMs, 0, size);
+    this.values.replace(key, to, tag, expiresAtMs > 0 ? totalBytes : 0, this.clock);
+  }
+
+  get owesCleaning(): boolean {
+    return this.owedBytes > 0;
+  }
+
+  /** Does some of the cleaning that was left, about `budgetBytes` of moves. */
+  catchUp(budgetBytes: number): void {
+    const bytes = Math.min(this.owedBytes, budgetBytes / CLEANING_PER_BYTE);
+    this.owedBytes = this.cleaner.step(bytes * CLEANING_PER_BYTE) ? this.owedBytes - bytes : 0;
+    this.cap.settle();
+  }
+
+  /** After a change that has written so much: cleaning and expiry go along with it. */
+  tidy(writtenBytes: number): void {
+    if (this.leavesCleaning) return void (this.owedBytes += writtenBytes + CHANGE_BYTES);
+    this.cleaner.step((writtenBytes + CHANGE_BYTES) * CLEANING_PER_BYTE);
+    this.expirer.step(this.clock, EXPIRY_PER_WRITE_BYTES);
+    this.cap.settle();
+  }
+}

@@ -1,0 +1,152 @@
+/**
+ * The value that a look-up found, read in place. One instance a store, reused by every look-up: nothing is allocated for a
+ * hit until somebody asks for bytes.
+ */
+import type { ByteSlab } from '../../base/bytes.js';
+import type { ValuePacker } from '../../compression/value-packer.js';
+import { type Collection, collectionOf } from '../collection.js';
+import { offsetOf, segmentOf } from './layout.js';
+import type { PartitionStore } from './partition-store.js';
+import type { RecordView } from './record.js';
+import { isHead, RECORD_HASH, RECORD_HASH_HEAD, RECORD_PACKED, RECORD_VALUE } from './record.js';
+import type { PinnedValue } from '../requests.js';
+import type { Values } from './values.js';
+
+export class StoredEntry {
+  /** Index tag of the key. */
+  tag = 0;
+  location = 0;
+  /** A copy of the value that the next `copyOfValue` is about, made beforehand; it takes it. No part of the state. */
+  prepared: Uint8Array | undefined;
+  private readonly store: PartitionStore;
+  private readonly values: Values;
+  private readonly packer: ValuePacker;
+
+  constructor(store: PartitionStore, values: Values, packer: ValuePacker) {
+    this.store = store;
+    this.values = values;
+    this.packer = packer;
+  }
+
+  private get record(): RecordView {
+    return this.store.found;
+  }
+
+  get version(): number {
+    return this.record.version;
+  }
+
+  /** 0: never. */
+  get expiresAtMs(): number {
+    return this.record.expiresAtMs;
+  }
+
+  /** Whether it is marked as read since it was written or last spared, for `lru`. */
+  get isTouched(): boolean {
+    return this.store.table.get(segmentOf(this.location)).isTouched(offsetOf(this.location));
+  }
+
+  /** Its value is that of a hash or another collection: `value` gives the fields (hashes/fields.ts). */
+  get isHash(): boolean {
+    const { kind } = this.record;
+    return kind === RECORD_HASH || kind === RECORD_HASH_HEAD;
+  }
+
+  /** Which kind of collection it is; undefined: a string. */
+  get collection(): Collection | undefined {
+    return this.isHash ? collectionOf(this.record.number) : undefined;
+  }
+
+  /** Length of the value, however it is stored. */
+  get valueBytes(): number {
+    return this.values.valueBytes(this.record);
+  }
+
+  /** What its first record has of it: all there is, but for a large one. */
+  get storedBytes(): number {
+    return this.record.valueBytes;
+  }
+
+  /**
+   * The value. Of one that lies in one record as it is, a view into the store: borrowed until the next look-up or change. A larger or packed one
+   * is put together in memory of its own, which is the caller's.
+   */
+  value(): Uint8Array {
+    const { record } = this;
+    if (record.kind === RECORD_VALUE || record.kind === RECORD_HASH) return record.value();
+    if (record.kind === RECORD_PACKED) return this.packer.unpack(record.bytes, record.keyEnd, record.valueEnd);
+    const joined = new Uint8Array(this.valueBytes);
+    this.copyValue(joined, 0);
+    return joined;
+  }
+
+  /** The value in memory that is the caller's: a piece of `slab` for what is soon dropped. */
+  copyOfValue(slab?: ByteSlab): Uint8Array {
+    const { prepared } = this;
+    this.prepared = undefined;
+    if (prepared !== undefined) return prepared;
+    const value = this.value();
+    if (this.record.kind !== RECORD_VALUE && this.record.kind !== RECORD_HASH) return value;
+    if (slab === undefined) return new Uint8Array(value);
+    const copy = slab.take(value.length);
+    copy.set(value);
+    return copy;
+  }
+
+  /** The bytes from `from` to `end`, which is excluded, as far as there are any. Of a large value no others are copied. @param target of that length */
+  part(
+    from: number,
+    end: number,
+    target: Uint8Array = new Uint8Array(Math.max(0, Math.min(end, this.valueBytes) - from)),
+  ): Uint8Array {
+    let at = 0;
+    const take = (bytes: Uint8Array): void => {
+      if (at < end && at + bytes.length > from)
+        target.set(bytes.subarray(Math.max(0, from - at), end - at), Math.max(0, at - from));
+      at += bytes.length;
+    };
+    if (!isHead(this.record.kind)) take(this.value());
+    else this.values.eachFragment(this.record, () => take(this.store.found.value()));
+    this.reread();
+    return target;
+  }
+
+  /** Copies the value to `target`, which has room, from `at` on. */
+  copyValue(target: Uint8Array, at: number): void {
+    const { record } = this;
+    if (isHead(record.kind)) this.values.copyFragments(record, target, at);
+    else target.set(this.value(), at);
+    this.reread();
+  }
+
+  /** The value's bytes without a copy, kept in place until the caller releases them. */
+  pin(): PinnedValue {
+    if (this.record.kind === RECORD_PACKED) {
+      const value = this.value();
+      return { parts: [value], bytes: value.length, release: () => undefined };
+    }
+    const parts: Uint8Array[] = [];
+    const segments = new Set<number>();
+    const keep = (location: number): void => {
+      parts.push(this.store.found.value());
+      segments.add(segmentOf(location));
+    };
+    if (isHead(this.record.kind)) this.values.eachFragment(this.record, keep);
+    else keep(this.location);
+    const unpins = Array.from(segments, (number) => this.store.table.get(number).pin());
+    this.reread();
+    const { valueBytes: bytes } = this;
+    return {
+      parts,
+      bytes,
+      release: () => {
+        for (const unpin of unpins.splice(0)) unpin();
+      },
+    };
+  }
+
+  /** Fragments were looked up through the same view: back to the record of the key. */
+  private reread(): void {
+    this.store.readAt(this.location, this.store.found);
+  }
+}

@@ -1,0 +1,243 @@
+/**
+ * A SegmentKvStore's state as a stream of bytes: frames with their lengths before them, first one of the store's own, then those
+ * of the segments (snapshot-frames.ts).
+ *
+ *   snapshot := frame*          frame := length(4 bytes, little-endian) bytes
+ *   first    := format(1 byte) founded(1 byte) seedLow(varint) seedHigh(varint) lastVersion(varint) count(varint) upload*
+ *               clockOffsetMs(varint, only in format 3)
+ *   upload   := number(varint) refused(1 byte, 0: no) (key version(varint) fragments(varint) bytes(varint) taken(varint) | message)
+ */
+import { ByteReader, MalformedBytes } from '../../base/byte-reader.js';
+import { ByteWriter } from '../../base/byte-writer.js';
+import { type HashSeed, SipKeyHash } from '../index/key-hash.js';
+import type { Rejection } from '../requests.js';
+import type { SegmentStore } from '../segments/segment-store.js';
+import { SnapshotLoader, type StoreSnapshot as SegmentSnapshot } from './snapshot.js';
+import type { StoreRestore, StoreSnapshot } from '../store.js';
+import type { UploadState } from '../log/uploads.js';
+
+const FORMAT = 2;
+/** Written only for a store with a clock offset, which needs cluster version 7. */
+const FORMAT_WITH_OFFSET = 3;
+const LENGTH_BYTES = 4;
+/** On disk by their places: only to be added to. */
+const REFUSALS: readonly Rejection['code'][] = [
+  'STORE_FULL',
+  'KEY_TOO_LARGE',
+  'VALUE_TOO_LARGE',
+  'INVALID_ARGUMENT',
+  'OVERLOADED',
+];
+/** Far above a segment with its bits, or a header with every fragment of the largest value. */
+const MAX_FRAME_BYTES = 16 * 1024 * 1024;
+
+/** A piece has more than one segment only while the store does without them, and then it is no longer than this and one segment. */
+const JOINED_BYTES = 2 * 1024 * 1024;
+
+/** What a SegmentKvStore knows beside its segments. */
+export interface KvState {
+  readonly seed: HashSeed;
+  readonly founded: boolean;
+  readonly lastVersion: number;
+  readonly clockOffsetMs: number;
+  /** Large values on their way. */
+  readonly uploads: readonly UploadState[];
+}
+
+export class SegmentKvSnapshot implements StoreSnapshot {
+  private readonly first: Uint8Array;
+  private readonly segments: SegmentSnapshot;
+
+  /** Takes `segments` over, to be released here. */
+  constructor(state: KvState, segments: SegmentSnapshot) {
+    this.first = encodeState(state);
+    this.segments = segments;
+  }
+
+  *pieces(): Iterable<Uint8Array> {
+    yield withLengths([this.first]);
+    let frames: Uint8Array[] = [];
+    let bytes = 0;
+    for (const frame of this.segments.frames()) {
+      frames.push(frame);
+      bytes += frame.length;
+      // Between two pieces the store may give up several segments.
+      if (this.segments.holdsAlone && bytes < JOINED_BYTES) continue;
+      yield withLengths(frames);
+      frames = [];
+      bytes = 0;
+    }
+    if (frames.length > 0) yield withLengths(frames);
+  }
+
+  release(): void {
+    this.segments.release();
+  }
+}
+
+export interface RestoreDeps {
+  /** An empty store under this seed. */
+  newStore(seed: HashSeed): SegmentStore;
+  /** The restored store takes the place of the one before. */
+  replace(state: KvState, store: SegmentStore): void;
+}
+
+export class SegmentKvRestore implements StoreRestore {
+  private readonly deps: RestoreDeps;
+  private readonly frames = new FrameReader((frame) => this.onFrame(frame));
+  private begun: { readonly state: KvState; readonly store: SegmentStore; readonly loader: SnapshotLoader } | undefined;
+
+  constructor(deps: RestoreDeps) {
+    this.deps = deps;
+  }
+
+  write(piece: Uint8Array): void {
+    this.orGiveUp(() => this.frames.take(piece));
+  }
+
+  finish(): void {
+    this.orGiveUp(() => {
+      if (this.begun === undefined || !this.frames.isWhole) throw new MalformedBytes('the snapshot ends too early');
+      const { loader, state, store } = this.begun;
+      loader.finish();
+      this.begun = undefined;
+      this.deps.replace(state, store);
+    });
+  }
+
+  private onFrame(frame: Uint8Array): void {
+    if (this.begun !== undefined) {
+      this.begun.loader.accept(frame);
+      return;
+    }
+    const state = decodeState(frame);
+    const store = this.deps.newStore(state.seed);
+    this.begun = { state, store, loader: new SnapshotLoader(store) };
+  }
+
+  /** What has been loaded of a snapshot that turns out to be unusable is of no use either. */
+  private orGiveUp(step: () => void): void {
+    try {
+      step();
+    } catch (error) {
+      this.begun?.store.dispose();
+      this.begun = undefined;
+      throw error;
+    }
+  }
+}
+
+/** Puts frames together from pieces that are cut anywhere. */
+class FrameReader {
+  private readonly onFrame: (frame: Uint8Array) => void;
+  private readonly length = new Uint8Array(LENGTH_BYTES);
+  private part: Uint8Array = this.length;
+  private used = 0;
+
+  /** @param onFrame takes each frame over. */
+  constructor(onFrame: (frame: Uint8Array) => void) {
+    this.onFrame = onFrame;
+  }
+
+  /** Whether the pieces so far end with a frame. */
+  get isWhole(): boolean {
+    return this.part === this.length && this.used === 0;
+  }
+
+  /** Copies `piece`. */
+  take(piece: Uint8Array): void {
+    for (let at = 0; at < piece.length;) {
+      const count = Math.min(piece.length - at, this.part.length - this.used);
+      this.part.set(piece.subarray(at, at + count), this.used);
+      this.used += count;
+      at += count;
+      if (this.used === this.part.length) this.onPart(this.part);
+    }
+  }
+
+  private onPart(part: Uint8Array): void {
+    this.used = 0;
+    if (part === this.length) {
+      const frameBytes = new DataView(part.buffer).getUint32(0, true);
+      if (frameBytes === 0 || frameBytes > MAX_FRAME_BYTES) throw new MalformedBytes(`a frame of ${frameBytes} bytes`);
+      this.part = new Uint8Array(frameBytes);
+      return;
+    }
+    this.part = this.length;
+    this.onFrame(part);
+  }
+}
+
+function withLengths(frames: readonly Uint8Array[]): Uint8Array {
+  const bytes = new Uint8Array(frames.reduce((sum, { length }) => sum + LENGTH_BYTES + length, 0));
+  const view = new DataView(bytes.buffer);
+  let at = 0;
+  for (const frame of frames) {
+    view.setUint32(at, frame.length, true);
+    bytes.set(frame, at + LENGTH_BYTES);
+    at += LENGTH_BYTES + frame.length;
+  }
+  return bytes;
+}
+
+function encodeState({ seed, founded, lastVersion, clockOffsetMs, uploads }: KvState): Uint8Array {
+  const writer = new ByteWriter().uint8(clockOffsetMs > 0 ? FORMAT_WITH_OFFSET : FORMAT).uint8(founded ? 1 : 0);
+  writer.varint(seed.low >>> 0).varint(seed.high >>> 0).varint(lastVersion).varint(uploads.length); // prettier-ignore
+  for (const state of uploads) {
+    writer.varint(state.upload);
+    if ('refusal' in state) {
+      writer
+        .uint8(1 + REFUSALS.indexOf(state.refusal.code))
+        .lengthAndBytes(new TextEncoder().encode(state.refusal.message));
+    } else {
+      const { key, version, count, valueBytes, fragmentBytes } = state.run;
+      writer.uint8(0).lengthAndBytes(key).varint(version).varint(count).varint(valueBytes).varint(fragmentBytes);
+    }
+  }
+  if (clockOffsetMs > 0) writer.varint(clockOffsetMs);
+  return writer.finish();
+}
+
+function decodeUploads(reader: ByteReader, seed: HashSeed): UploadState[] {
+  const hash = new SipKeyHash(seed);
+  const count = reader.varint();
+  const uploads: UploadState[] = [];
+  for (let i = 0; i < count; i++) {
+    const upload = reader.varint();
+    const refused = reader.uint8();
+    if (refused > 0) {
+      const code = REFUSALS[refused - 1];
+      if (code === undefined) throw new MalformedBytes(`an upload refused for unknown reason ${refused}`);
+      uploads.push({
+        upload,
+        refusal: { type: 'rejected', code, message: new TextDecoder().decode(reader.lengthAndBytes()) },
+      });
+      continue;
+    }
+    const key = reader.lengthAndBytes().slice();
+    const tag = hash.keyTag(key, 0, key.length);
+    const version = reader.varint();
+    const fragments = reader.varint();
+    const valueBytes = reader.varint();
+    const fragmentBytes = reader.varint();
+    uploads.push({ upload, run: { key, tag, version, count: fragments, valueBytes, fragmentBytes } });
+  }
+  return uploads;
+}
+
+function decodeState(frame: Uint8Array): KvState {
+  const reader = new ByteReader(frame);
+  const format = reader.uint8();
+  if (format !== FORMAT && format !== FORMAT_WITH_OFFSET) {
+    throw new MalformedBytes(
+      `store snapshot of format ${format}, this version reads ${FORMAT} and ${FORMAT_WITH_OFFSET}`,
+    );
+  }
+  const founded = reader.uint8() === 1;
+  const seed = { low: reader.varint() | 0, high: reader.varint() | 0 };
+  const lastVersion = reader.varint();
+  const uploads = decodeUploads(reader, seed);
+  const clockOffsetMs = format === FORMAT_WITH_OFFSET ? reader.varint() : 0;
+  reader.end();
+  return { seed, founded, lastVersion, clockOffsetMs, uploads };
+}

@@ -1,0 +1,74 @@
+import { beforeEach, expect, test } from 'vitest';
+import { LeaseRenewals } from '../../../../src/actors/control/ecc/ecc-control.js';
+import type { Incarnation } from '../../../../src/base/ids.js';
+import type { HeartbeatReply } from '../../../../src/cluster/leases/heartbeat.js';
+
+const RENEWAL: HeartbeatReply = {
+  incarnation: 7 as Incarnation,
+  sequence: 1,
+  term: 3,
+  leaseMs: 500,
+  exceptGroups: [],
+  mapIndex: 12,
+  letGo: [],
+  handOver: [],
+  leaveRefused: false,
+  troubles: [],
+};
+
+let nowMs: number;
+let sent: { readonly to: number; readonly sequence: number }[];
+let renewals: LeaseRenewals;
+const heartbeatMs = 100;
+
+function renewalsWith(raftHeartbeatMs: number): LeaseRenewals {
+  const send = (to: number, { sequence }: HeartbeatReply): void => void sent.push({ to, sequence });
+  return new LeaseRenewals({ heartbeatMs, raftHeartbeatMs, nowMs: () => nowMs, send });
+}
+
+beforeEach(() => {
+  [nowMs, sent] = [0, []];
+  renewals = renewalsWith(100);
+  renewals.answer(2, RENEWAL);
+});
+
+test('the first answer goes at once, the next ones with what Raft sends, the newest alone', () => {
+  expect(sent).toEqual([{ to: 2, sequence: 1 }]);
+  nowMs = 100;
+  renewals.answer(2, { ...RENEWAL, sequence: 2 });
+  renewals.answer(2, { ...RENEWAL, sequence: 3 });
+  expect(sent).toHaveLength(1);
+  renewals.onRaftSends();
+  renewals.onRaftSends();
+  expect(sent.slice(1)).toEqual([{ to: 2, sequence: 3 }]);
+});
+
+test.each<[string, Partial<HeartbeatReply>]>([
+  ['a newer map', { mapIndex: 13 }],
+  ['a group to let go of', { letGo: [{ group: 1, epoch: 4 }] }],
+  ['a group that the lease is not for', { exceptGroups: [2] }],
+  ['another life of the node', { incarnation: 8 as Incarnation }],
+  ['no lease', { leaseMs: 0 }],
+])('an answer with %s goes at once, in place of one that waits', (_, news) => {
+  nowMs = 100;
+  renewals.answer(2, { ...RENEWAL, sequence: 2 });
+  renewals.answer(2, { ...RENEWAL, ...news, sequence: 3 });
+  renewals.onRaftSends();
+  expect(sent.slice(1)).toEqual([{ to: 2, sequence: 3 }]);
+});
+
+test('without a lease, or after a silence, nothing waits: the node may stand still for want of it', () => {
+  renewals.answer(3, { ...RENEWAL, leaseMs: 0 });
+  renewals.answer(3, { ...RENEWAL, leaseMs: 0, sequence: 2 });
+  expect(sent.slice(1).map(({ sequence }) => sequence)).toEqual([1, 2]);
+  nowMs = 201;
+  renewals.answer(2, { ...RENEWAL, sequence: 9 });
+  expect(sent.at(-1)).toEqual({ to: 2, sequence: 9 });
+});
+
+test('nothing waits where Raft sends more rarely than nodes do', () => {
+  renewals = renewalsWith(150);
+  renewals.answer(2, RENEWAL);
+  renewals.answer(2, { ...RENEWAL, sequence: 2 });
+  expect(sent.slice(1)).toHaveLength(2);
+});

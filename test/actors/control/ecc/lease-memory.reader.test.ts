@@ -1,0 +1,79 @@
+import { beforeEach, expect, test } from 'vitest';
+import { LeaseReader, type PublishedGrant } from '../../../../src/actors/control/ecc/lease-memory.js';
+
+let nowMs: number;
+let grant: PublishedGrant;
+let lease: LeaseReader;
+
+beforeEach(() => {
+  nowMs = 1_000;
+  grant = { leaseEndMs: 0, leaseMapIndex: 0, exceptGroups: [] };
+  lease = new LeaseReader({ readGrant: () => grant, nowMs: () => nowMs });
+});
+
+test('without a grant there is no lease', () => {
+  expect(lease.isHeldFor(0)).toBe(false);
+  expect(lease.leftMs).toBe(0);
+});
+
+test('a grant holds up to its end', () => {
+  grant = { leaseEndMs: 1_500, leaseMapIndex: 0, exceptGroups: [] };
+  expect(lease.leftMs).toBe(500);
+  nowMs = 1_499;
+  expect(lease.isHeldFor(0)).toBe(true);
+  nowMs = 1_500;
+  expect(lease.isHeldFor(0)).toBe(false);
+});
+
+test('a grant counts once the map is applied as far as it says', () => {
+  grant = { leaseEndMs: 1_500, leaseMapIndex: 7, exceptGroups: [] };
+  lease.onMapApplied(6);
+  expect(lease.isHeldFor(0)).toBe(false);
+  lease.onMapApplied(7);
+  expect(lease.isHeldFor(0)).toBe(true);
+});
+
+test('a grant that does not count yet does not end an earlier one', () => {
+  grant = { leaseEndMs: 1_500, leaseMapIndex: 0, exceptGroups: [] };
+  expect(lease.isHeldFor(0)).toBe(true);
+  grant = { leaseEndMs: 1_900, leaseMapIndex: 3, exceptGroups: [] };
+  nowMs = 1_400;
+  expect(lease.leftMs).toBe(100);
+  nowMs = 1_600;
+  expect(lease.isHeldFor(0)).toBe(false);
+});
+
+test('a control thread that begins anew does not take a grant back', () => {
+  grant = { leaseEndMs: 1_500, leaseMapIndex: 0, exceptGroups: [] };
+  expect(lease.isHeldFor(0)).toBe(true);
+  grant = { leaseEndMs: 0, leaseMapIndex: 0, exceptGroups: [] };
+  expect(lease.leftMs).toBe(500);
+});
+
+test('a grant that was looked at while it counted holds when a newer one does not count yet', () => {
+  grant = { leaseEndMs: 1_500, leaseMapIndex: 3, exceptGroups: [] };
+  lease.onMapApplied(3);
+  nowMs = 1_300;
+  grant = { leaseEndMs: 1_800, leaseMapIndex: 3, exceptGroups: [] };
+  lease.look();
+  grant = { leaseEndMs: 1_900, leaseMapIndex: 5, exceptGroups: [] };
+  nowMs = 1_600;
+  lease.onMapApplied(4);
+  expect(lease.leftMs).toBe(200);
+});
+
+test('a group that a grant leaves out keeps what it had', () => {
+  grant = { leaseEndMs: 1_500, leaseMapIndex: 0, exceptGroups: [] };
+  lease.look();
+  grant = { leaseEndMs: 1_700, leaseMapIndex: 0, exceptGroups: [3] };
+  lease.look();
+  grant = { leaseEndMs: 1_900, leaseMapIndex: 0, exceptGroups: [3, 40] };
+  nowMs = 1_499;
+  expect([0, 3, 40].map((group) => lease.isHeldFor(group))).toEqual([true, true, true]);
+  nowMs = 1_600;
+  expect([0, 3, 40].map((group) => lease.isHeldFor(group))).toEqual([true, false, true]);
+  nowMs = 1_800;
+  expect([0, 3, 40].map((group) => lease.isHeldFor(group))).toEqual([true, false, false]);
+  grant = { leaseEndMs: 2_000, leaseMapIndex: 0, exceptGroups: [] };
+  expect([0, 3, 40].map((group) => lease.isHeldFor(group))).toEqual([true, true, true]);
+});

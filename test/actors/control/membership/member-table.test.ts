@@ -1,0 +1,50 @@
+import { beforeEach, expect, test } from 'vitest';
+import { MemberTable } from '../../../../src/actors/control/membership/member-table.js';
+import { PeerBook } from '../../../../src/actors/control/membership/peer-gate.js';
+import { encodeMemberCommand } from '../../../../src/cluster/membership/member-codec.js';
+import type { MemberCommand } from '../../../../src/cluster/membership/members.js';
+import { CLUSTER, member, OTHER_CLUSTER, speaker, THREE } from '../../../cluster/some-members.js';
+
+let members: MemberTable;
+let book: PeerBook;
+
+const apply = (command: MemberCommand): void => {
+  members.onEntry({ type: 'normal', index: 1, term: 1, data: encodeMemberCommand(command) });
+};
+const addresses = (): string[] => book.peersOf(1).map(({ controlAddress }) => controlAddress);
+
+beforeEach(() => {
+  members = new MemberTable();
+  book = new PeerBook(THREE, members);
+});
+
+test('before anything is known the founders are looked for', () => {
+  expect(addresses()).toEqual(['127.0.0.1:7202', '127.0.0.1:7203']);
+});
+
+test('where a member says that it is counts more than where the log has it, until the log has it there as well', () => {
+  apply({ type: 'found', clusterId: CLUSTER, founders: [member(1), member(2), member(3)] });
+  const moved = speaker('n2', { raftId: 2, clusterId: CLUSTER, controlAddress: '10.0.0.2:7202' });
+  expect(book.onPeerIdentity(moved)).toBe(true);
+  expect(book.onPeerIdentity(moved)).toBe(false);
+  expect(addresses()).toEqual(['10.0.0.2:7202', '127.0.0.1:7203']);
+  apply({ type: 'update', member: { ...member(2), controlAddress: '10.0.0.2:7202' } });
+  expect(addresses()).toEqual(['10.0.0.2:7202', '127.0.0.1:7203']);
+  // And back again.
+  expect(book.onPeerIdentity({ ...moved, controlAddress: '127.0.0.1:7202' })).toBe(true);
+  expect(addresses()).toEqual(['127.0.0.1:7202', '127.0.0.1:7203']);
+});
+
+test('a node of another name does not take the place of a member', () => {
+  apply({ type: 'found', clusterId: CLUSTER, founders: [member(1), member(2), member(3)] });
+  expect(book.onPeerIdentity(speaker('n9', { raftId: 2, clusterId: OTHER_CLUSTER, controlAddress: 'h:1' }))).toBe(
+    false,
+  );
+});
+
+test('other addresses than those of the log are worth a look', () => {
+  expect(book.hasOtherAddresses).toBe(false);
+  const moved = [1, 2, 3].map((raftId) => ({ ...member(raftId), controlAddress: `10.0.0.${raftId}:7201` }));
+  apply({ type: 'found', clusterId: CLUSTER, founders: moved });
+  expect(book.hasOtherAddresses).toBe(true);
+});

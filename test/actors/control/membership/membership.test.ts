@@ -1,0 +1,250 @@
+import { beforeEach, describe, expect, test } from 'vitest';
+import { CLUSTER, member, speaker } from '../../../cluster/some-members.js';
+import { NEWEST_CLUSTER_VERSION } from '../../../../src/cluster/cluster-version.js';
+import type { NodeIdentity } from '../../../../src/cluster/membership/node-identity.js';
+import { LoneLeader } from '../lone-leader.js';
+
+let node: LoneLeader;
+beforeEach(async () => {
+  node = new LoneLeader();
+  await node.lead();
+});
+
+const names = (): string[] => node.members.list.map(({ nodeId, raftId }) => `${nodeId}=${raftId}`);
+
+/** The outcome of a change, with the scheduler run until it has one. */
+async function settled<T>(change: Promise<T>): Promise<T | { readonly code: string; readonly message: string }> {
+  const outcome = change.catch((error: { code: string; message: string }) => error);
+  await node.scheduler.settle();
+  return outcome;
+}
+
+const newcomer = speaker('n4', { controlAddress: '127.0.0.1:7204', clientAddress: '127.0.0.1:7104' });
+
+describe('the version of the cluster', () => {
+  const backoff = async (): Promise<void> => {
+    for (let tick = 0; tick < 5; tick++) node.membership.onTick();
+    await node.scheduler.settle();
+  };
+
+  test('rises once every member has introduced itself with a release that knows the next', async () => {
+    node = new LoneLeader();
+    await node.lead([member(1), member(2)]);
+    node.membership.onPeerIdentity(speaker('n1', { raftId: 1 }));
+    node.membership.onPeerIdentity(speaker('n2', { raftId: 2, newestVersion: 1 }));
+    await backoff();
+    expect(node.members.version).toBe(1);
+    node.membership.onPeerIdentity(speaker('n2', { raftId: 2 }));
+    await backoff();
+    expect(node.members.version).toBe(NEWEST_CLUSTER_VERSION);
+  });
+
+  test('does not rise while a node is given a place that may not know it, nor is one let in after it was asked to', async () => {
+    node.membership.onPeerIdentity(speaker('n1', { raftId: 1 }));
+    await settled(node.membership.expect('n4'));
+    const old = { ...newcomer, newestVersion: 1 };
+    const admission = node.membership.admit(old, false);
+    await backoff();
+    expect(await admission).toMatchObject({ type: 'admitted' });
+    expect(node.members.version).toBe(1);
+
+    await settled(node.membership.remove('n4'));
+    await settled(node.membership.expect('n4'));
+    for (let tick = 0; tick < 5; tick++) node.membership.onTick();
+    expect(await settled(node.membership.admit(old, false))).toMatchObject({ code: 'OVERLOADED' });
+    expect(node.members.version).toBe(NEWEST_CLUSTER_VERSION);
+  });
+});
+
+describe('a node that asks for a place', () => {
+  test('is turned away when nobody expects it, with the command that changes that', async () => {
+    expect(await settled(node.membership.admit(newcomer, false))).toMatchObject({
+      code: 'NOT_A_MEMBER',
+      message: 'the cluster does not expect a node called n4; run `dcache cluster add n4` first',
+    });
+  });
+
+  test('is admitted as a learner under a new raft id once it is expected', async () => {
+    await settled(node.membership.expect('n4'));
+    expect(node.members.expected).toEqual(['n4']);
+    const answer = await settled(node.membership.admit(newcomer, false));
+    expect(answer).toMatchObject({ type: 'admitted', raftId: 2, founders: [1] });
+    expect(names()).toEqual(['n1=1', 'n4=2']);
+    expect(node.confState.learners).toEqual([2]);
+    expect(node.members.expected).toEqual([]);
+  });
+
+  test('under the name of a node that is up is turned away', async () => {
+    expect(await settled(node.membership.admit(speaker('n1'), false))).toMatchObject({ code: 'NODE_ID_IN_USE' });
+  });
+
+  test('is admitted from another address where the founder of its name was never there', async () => {
+    node = new LoneLeader();
+    await node.lead([member(1), { ...member(2), clientAddress: '' }, member(3)]);
+    const elsewhere = (nodeId: string): NodeIdentity => speaker(nodeId, { controlAddress: '10.0.0.9:7201' });
+    expect(await settled(node.membership.admit(elsewhere('n2'), false))).toMatchObject({ type: 'admitted' });
+    expect(await settled(node.membership.admit(elsewhere('n3'), false))).toMatchObject({ code: 'NODE_ID_IN_USE' });
+  });
+
+  test('is told to come again while the cluster is being founded', async () => {
+    const unfounded = new LoneLeader();
+    await unfounded.elect();
+    await expect(unfounded.membership.admit(newcomer, false)).rejects.toMatchObject({ code: 'NO_LEADER' });
+  });
+
+  test('comes back under a new raft id when its data are lost, not while its old self is connected', async () => {
+    await settled(node.membership.expect('n4'));
+    await settled(node.membership.admit(newcomer, false));
+    node.connected.set(2, newcomer.controlAddress);
+    const later = { ...newcomer, incarnation: newcomer.incarnation + 1 };
+    expect(await settled(node.membership.admit(later, false))).toMatchObject({ code: 'NODE_ID_IN_USE' });
+    node.connected.delete(2);
+    expect(await settled(node.membership.admit(later, false))).toMatchObject({ type: 'admitted', raftId: 3 });
+    expect(names()).toEqual(['n1=1', 'n4=3']);
+  });
+
+  test('gets one place, however often one process asks', async () => {
+    await settled(node.membership.expect('n4'));
+    const first = await settled(node.membership.admit(newcomer, false));
+    expect(await settled(node.membership.admit(newcomer, false))).toEqual(first);
+    expect(names()).toEqual(['n1=1', 'n4=2']);
+  });
+
+  test('gets the place that an earlier leader has given it, when it asks the next one without having heard', async () => {
+    await settled(node.membership.expect('n4'));
+    const first = await settled(node.membership.admit(newcomer, false));
+    const entries = node.log.lastIndex();
+    node.membership.onLeadershipLost();
+    expect(await settled(node.membership.admit(newcomer, false))).toEqual(first);
+    expect(node.log.lastIndex()).toBe(entries);
+    const told = { clientAddress: '10.0.0.1:7104', controlAddress: newcomer.controlAddress };
+    node.membership.onPeerIdentity({ ...newcomer, raftId: 2, incarnation: newcomer.incarnation + 1, ...told });
+    for (let i = 0; i < 5; i++) node.membership.onTick();
+    await node.scheduler.settle();
+    expect(node.members.byNodeId('n4')).toMatchObject({ ...told, admittedIncarnation: newcomer.incarnation });
+  });
+
+  test('comes back from another address without its data only if it is to replace the one on record', async () => {
+    await settled(node.membership.expect('n4'));
+    await settled(node.membership.admit(newcomer, false));
+    const elsewhere = { ...newcomer, incarnation: newcomer.incarnation + 1, controlAddress: '127.0.0.1:7904' };
+    expect(await settled(node.membership.admit(elsewhere, false))).toMatchObject({
+      code: 'NODE_ID_IN_USE',
+      message: expect.stringMatching(
+        /^n4 is on record at 127.0.0.1:7204, and .* 127.0.0.1:7904 .* --replace/,
+      ) as string,
+    });
+    expect(await settled(node.membership.admit(elsewhere, true))).toMatchObject({ type: 'admitted', raftId: 3 });
+    expect(node.members.byNodeId('n4')?.controlAddress).toBe('127.0.0.1:7904');
+    node.connected.set(3, newcomer.controlAddress);
+    expect(await settled(node.membership.admit(newcomer, true))).toMatchObject({
+      code: 'NODE_ID_IN_USE',
+      message: 'a node called n4 is up; stop it first, or start this one with another --id',
+    });
+  });
+});
+
+describe('taking a node out', () => {
+  test('drops it from the list and the configuration', async () => {
+    await settled(node.membership.expect('n4'));
+    await settled(node.membership.admit(newcomer, false));
+    await settled(node.membership.remove('n4'));
+    expect(names()).toEqual(['n1=1']);
+    expect(node.confState.learners).toEqual([]);
+  });
+
+  test('takes back an expectation', async () => {
+    await settled(node.membership.expect('n4'));
+    await settled(node.membership.remove('n4'));
+    expect(node.members.expected).toEqual([]);
+  });
+
+  test('says so when there is no such node', async () => {
+    expect(await settled(node.membership.remove('n9'))).toMatchObject({ code: 'NOT_A_MEMBER' });
+  });
+
+  test('never takes out the last voter', async () => {
+    expect(await settled(node.membership.remove('n1'))).toMatchObject({ code: 'INVALID_ARGUMENT' });
+    expect(names()).toEqual(['n1=1']);
+  });
+});
+
+describe('expecting a node', () => {
+  test('is done at once when it is expected already', async () => {
+    await settled(node.membership.expect('n4'));
+    const entries = node.log.lastIndex();
+    await settled(node.membership.expect('n4'));
+    expect(node.log.lastIndex()).toBe(entries);
+  });
+
+  test.each([
+    ['n1', /member already/],
+    ['N 4', /is not a node id/],
+  ])('"%s" is refused', async (name, message) => {
+    expect(await settled(node.membership.expect(name))).toMatchObject({
+      code: 'INVALID_ARGUMENT',
+      message: expect.stringMatching(message) as string,
+    });
+  });
+});
+
+test('an address that a member tells is written down, once', async () => {
+  node.membership.onPeerIdentity(
+    speaker('n1', { raftId: 1, clientAddress: '10.0.0.1:7101', controlAddress: '127.0.0.1:7201' }),
+  );
+  const tick = async (): Promise<void> => {
+    for (let i = 0; i < 5; i++) node.membership.onTick();
+    await node.scheduler.settle();
+  };
+  await tick();
+  expect(node.members.byNodeId('n1')).toEqual({ ...member(1), clientAddress: '10.0.0.1:7101' });
+  const entries = node.log.lastIndex();
+  await tick();
+  expect(node.log.lastIndex()).toBe(entries);
+});
+
+test('addresses that several members tell are written down together', async () => {
+  await settled(node.membership.expect('n4'));
+  await settled(node.membership.admit(newcomer, false));
+  const told = { clientAddress: '10.0.0.1:7101', dataAddress: '10.0.0.1:7301' };
+  for (const { nodeId, raftId, controlAddress } of node.members.list) {
+    node.membership.onPeerIdentity(speaker(nodeId, { raftId, controlAddress, ...told }));
+  }
+  for (let i = 0; i < 5; i++) node.membership.onTick();
+  await node.scheduler.settle();
+  expect(node.members.list).toMatchObject([told, told]);
+});
+
+test('a change that is not in force when leadership is lost is unknown', async () => {
+  node.appliesAtOnce = false;
+  const change = node.membership.expect('n4');
+  node.membership.onLeadershipLost();
+  expect(await settled(change)).toMatchObject({ code: 'OUTCOME_UNKNOWN' });
+});
+
+test('a copy of a node that is up is not listened to, and a node that has moved is', () => {
+  const original = speaker('n2', { raftId: 2, clusterId: CLUSTER });
+  node.membership.onPeerIdentity(original);
+  node.connected.set(2, original.controlAddress);
+  const elsewhere = speaker('n2', { raftId: 2, clusterId: CLUSTER, controlAddress: '10.0.0.9:7201' });
+  expect(() => node.membership.onPeerIdentity(elsewhere)).toThrow(/runs at 127.0.0.1:7201/);
+  node.connected.delete(2);
+  expect(() => node.membership.onPeerIdentity(elsewhere)).not.toThrow();
+});
+
+test('a node that has moved is listened to also by who is connected with it there already', () => {
+  node.membership.onPeerIdentity(speaker('n2', { raftId: 2, clusterId: CLUSTER }));
+  const controlAddress = '10.0.0.9:7201';
+  node.connected.set(2, controlAddress);
+  const moved = speaker('n2', { raftId: 2, clusterId: CLUSTER, controlAddress });
+  expect(() => node.membership.onPeerIdentity(moved)).not.toThrow();
+});
+
+test('nothing is proposed behind a founding that is not committed', async () => {
+  const unfounded = new LoneLeader();
+  await unfounded.elect();
+  const entries = unfounded.log.lastIndex();
+  for (let i = 0; i < 10; i++) unfounded.membership.onTick();
+  await unfounded.scheduler.settle();
+  expect(unfounded.log.lastIndex()).toBe(entries);
+});

@@ -1,0 +1,184 @@
+import { beforeEach, describe, expect, test } from 'vitest';
+import { NodeDrains } from '../../../../src/actors/control/membership/node-drains.js';
+import { NodeObserver, type NodeObserverDeps } from '../../../../src/cluster/map/node-observer.js';
+import type { ClusterMap } from '../../../../src/cluster/map/cluster-map.js';
+import { applyAll, life, lives, newMap, nodes } from '../../../cluster/some-maps.js';
+import { heartbeatOf, TIMINGS } from '../../../cluster/some-observations.js';
+import { VirtualScheduler } from '../../../support/virtual-scheduler.js';
+
+const MAP = newMap(3, 2);
+/** Of n1 to n6: n2 has given its places to n6. */
+const EMPTIED: ClusterMap = {
+  ...MAP,
+  groups: MAP.groups.map((group) => ({
+    ...group,
+    holders: group.holders.map((id) => (id === life(2).nodeId ? life(6).nodeId : id)),
+    inSync: group.inSync.map((member) => (member.nodeId === life(2).nodeId ? life(6) : member)),
+  })),
+};
+const { nodeId } = life(2);
+
+let scheduler: VirtualScheduler;
+let monitor: NodeObserver;
+let deps: Omit<NodeObserverDeps, 'leadsSinceMs' | 'patience' | 'term'>;
+let office: NodeDrains;
+let map: ClusterMap;
+/** Of each removal that the office has begun: how it ends. */
+let removals: { done(): void; fail(error: Error): void }[];
+
+beforeEach(() => {
+  scheduler = new VirtualScheduler();
+  deps = {
+    timings: TIMINGS,
+    code: { k: 3, m: 2 },
+    lossPolicy: 'wait',
+    groupsPerNode: 1,
+    replaceAfterMs: 0,
+    members: () => [],
+    clusterVersion: () => 1,
+  };
+  open(deps);
+  removals = [];
+});
+
+function open(deps: Omit<NodeObserverDeps, 'leadsSinceMs' | 'patience' | 'term'>): void {
+  map = MAP;
+  monitor = new NodeObserver({ ...deps, leadsSinceMs: 0, patience: 1, term: 1 });
+  monitor.onMap(map, 0, 0);
+  office = new NodeDrains({ monitor, scheduler, map: () => map, onAsked: () => undefined });
+}
+
+const remove = (): Promise<void> =>
+  new Promise((resolve, reject) => void removals.push({ done: resolve, fail: reject }));
+const isKeptOut = (): boolean => monitor.observations(scheduler.nowMs()).removing.has(nodeId);
+
+function hearAll(count = 5, mostPlaces = 10): void {
+  for (const { nodeId: from, incarnation } of lives(count)) {
+    const context = { nowMs: scheduler.nowMs(), quorumContactMs: scheduler.nowMs(), lastLogIndex: 1 };
+    monitor.onHeartbeat(heartbeatOf({ nodeId: from, incarnation }, { mostPlaces }, 1), {
+      ...context,
+      inProgress: new Set(),
+    });
+  }
+}
+
+test('a node that is not up is removed at once', async () => {
+  await scheduler.advance(TIMINGS.heartbeatTimeoutMs);
+  const removal = office.drain(nodeId, remove);
+  await scheduler.settle();
+  expect(removals).toHaveLength(1);
+  removals[0]?.done();
+  await removal;
+});
+
+test('one that is up is kept out of its groups from then on, and removed when it has left them or gone', async () => {
+  hearAll();
+  const removal = office.drain(nodeId, remove);
+  await scheduler.settle();
+  expect([removals.length, isKeptOut()]).toEqual([0, true]);
+  await scheduler.advance(TIMINGS.heartbeatTimeoutMs);
+  office.look();
+  await scheduler.settle();
+  expect([removals.length, isKeptOut()]).toEqual([1, true]);
+  removals[0]?.done();
+  await removal;
+  expect(isKeptOut()).toBe(false);
+});
+
+test('who asks for a removal that is under way waits for it, and the node is kept out until that has settled', async () => {
+  await scheduler.advance(TIMINGS.heartbeatTimeoutMs);
+  const both = [office.drain(nodeId, remove), office.drain(nodeId, remove)];
+  await scheduler.settle();
+  expect([removals.length, isKeptOut()]).toEqual([1, true]);
+  removals[0]?.done();
+  await Promise.all(both);
+  expect(isKeptOut()).toBe(false);
+});
+
+test('after a removal that failed another one begins anew', async () => {
+  await scheduler.advance(TIMINGS.heartbeatTimeoutMs);
+  const failed = office.drain(nodeId, remove);
+  await scheduler.settle();
+  removals[0]?.fail(new Error('the log is full'));
+  await expect(failed).rejects.toThrow('the log is full');
+  expect(isKeptOut()).toBe(false);
+  const again = office.drain(nodeId, remove);
+  await scheduler.settle();
+  removals[1]?.done();
+  await again;
+  expect(removals).toHaveLength(2);
+});
+
+test('ten seconds are enough, and a node that is needed stays', async () => {
+  const removal = office.drain(nodeId, remove).catch((error: unknown) => error);
+  for (let seconds = 0; seconds < 10; seconds += 0.1) {
+    hearAll();
+    await scheduler.advance(100);
+    office.look();
+  }
+  expect(await removal).toMatchObject({ code: 'DEADLINE_EXCEEDED' });
+  expect([removals.length, isKeptOut()]).toEqual([0, false]);
+});
+
+test('the end of leading is told', async () => {
+  hearAll();
+  const removal = office.drain(nodeId, remove).catch((error: unknown) => error);
+  office.stop();
+  expect(await removal).toMatchObject({ code: 'NO_LEADER' });
+});
+
+describe('where others have room', () => {
+  const isEmptied = (): boolean => monitor.observations(scheduler.nowMs()).emptying.has(nodeId);
+
+  beforeEach(() => {
+    open({ ...deps, clusterVersion: () => 2, members: () => nodes(6) });
+    hearAll(6);
+  });
+
+  test('the places of a node move first, and it is in its groups until then', async () => {
+    const removal = office.drain(nodeId, remove);
+    await scheduler.settle();
+    expect([removals.length, isEmptied(), isKeptOut()]).toEqual([0, true, false]);
+    map = EMPTIED;
+    office.look();
+    await scheduler.settle();
+    removals[0]?.done();
+    await removal;
+    expect([isEmptied(), isKeptOut()]).toEqual([false, false]);
+  });
+
+  test('but not enough of it, the removal is refused with both numbers', async () => {
+    open({ ...deps, clusterVersion: () => 2, members: () => nodes(6) });
+    hearAll(6, 3);
+    await expect(office.drain(nodeId, remove)).rejects.toThrow(
+      'n2 has 5 places in groups, and under their --max-memory the others have room for 3 more',
+    );
+    expect([removals.length, isEmptied()]).toEqual([0, false]);
+  });
+
+  test('it waits for a place that moves between others, whose turn was before', async () => {
+    // Of n1 to n5 all have a place in each group: while n6 takes one of n1, nothing else can move.
+    map = applyAll(MAP, [{ type: 'begin-move', group: 0, epoch: 1, position: 0, member: life(6) }]);
+    office.drain(nodeId, remove).catch(() => undefined);
+    for (let tenths = 0; tenths < 100; tenths++) {
+      await scheduler.advance(100);
+      hearAll(6);
+      office.look();
+    }
+    expect(isKeptOut()).toBe(false);
+  });
+
+  test('it leaves them as they are when nothing moves for three seconds', async () => {
+    office.drain(nodeId, remove).catch(() => undefined);
+    for (let tenths = 0; tenths < 29; tenths++) {
+      await scheduler.advance(100);
+      hearAll(6);
+      office.look();
+    }
+    expect(isKeptOut()).toBe(false);
+    await scheduler.advance(100);
+    hearAll(6);
+    office.look();
+    expect(isKeptOut()).toBe(true);
+  });
+});

@@ -1,0 +1,104 @@
+import fc from 'fast-check';
+import { beforeEach, expect, test } from 'vitest';
+import { SpareFollowers, SPELL_MS } from '../../../../src/actors/control/raft/spare-followers.js';
+import type { PeerMessage } from '../../../../src/raft/messages.js';
+import { VirtualScheduler } from '../../../support/virtual-scheduler.js';
+
+const term = 2;
+
+function append(to: number, first: number, last = first, bytes = 1): PeerMessage {
+  const data = new Uint8Array(bytes);
+  const entries = Array.from(
+    { length: last - first + 1 },
+    (_, i) => ({ term, index: first + i, type: 'normal', data }) as const,
+  );
+  return { type: 'append', to, from: 1, term, prevIndex: first - 1, prevTerm: term, entries, commit: last - 1 };
+}
+
+function question(to: number, readCounter: number): PeerMessage {
+  return { type: 'heartbeat', to, from: 1, term, commit: 0, readCounter };
+}
+
+let scheduler: VirtualScheduler;
+let spares: SpareFollowers;
+let late: PeerMessage[];
+
+function begin(voters = [1, 2, 3]): void {
+  scheduler = new VirtualScheduler();
+  late = [];
+  spares = new SpareFollowers({
+    scheduler,
+    quorum: () => ({ voters, votersOutgoing: [] }),
+    send: (sent) => late.push(...sent),
+  });
+}
+beforeEach(() => begin());
+
+function acknowledge(from: number, index: number): void {
+  spares.onHeard({ type: 'append-response', to: 1, from, term, index, rejected: false, hintIndex: 0, hintTerm: 0 });
+}
+
+/** Who is sent that entry at once. */
+const sentTo = (index: number, followers = [2, 3]): number[] =>
+  spares.take(followers.map((to) => append(to, index))).map(({ to }) => to);
+
+test('who answers first gets everything at once, the other one gets it together, and then both are asked again', async () => {
+  expect(sentTo(1)).toEqual([2, 3]);
+  acknowledge(3, 1);
+  acknowledge(2, 1);
+  expect([sentTo(2), sentTo(3)]).toEqual([[3], [3]]);
+  await scheduler.advance(SPELL_MS);
+  expect(late).toEqual([append(2, 2, 3)]);
+  // The answer to what was held makes nobody quick.
+  acknowledge(2, 3);
+  expect(sentTo(4)).toEqual([2, 3]);
+});
+
+test('of five nodes two followers are needed, and learners count for nothing', () => {
+  begin([1, 2, 3, 4, 5]);
+  acknowledge(6, 1);
+  acknowledge(2, 1);
+  expect(sentTo(2, [2, 3, 4, 5, 6])).toEqual([2, 3, 4, 5, 6]);
+  acknowledge(5, 1);
+  expect(sentTo(3, [2, 3, 4, 5, 6])).toEqual([2, 5, 6]);
+});
+
+test('questions of reads are spared alike, but not the heartbeats of an idle cluster', async () => {
+  spares.onHeard({ type: 'heartbeat-response', to: 1, from: 2, term, readCounter: 0 });
+  expect(spares.take([question(2, 1), question(3, 1)])).toHaveLength(2);
+  spares.onHeard({ type: 'heartbeat-response', to: 1, from: 2, term, readCounter: 1 });
+  expect(spares.take([question(2, 2), question(3, 2), question(3, 3)])).toEqual([question(2, 2)]);
+  await scheduler.advance(SPELL_MS);
+  expect(late).toEqual([question(3, 3)]);
+});
+
+test.each<[string, PeerMessage]>([
+  ['the answer to a read', { type: 'read-index-response', to: 3, from: 1, term, index: 2, context: Uint8Array.of(1) }],
+  ['a large entry', append(3, 3, 3, 70_000)],
+  ['an entry that is sent again', append(3, 2)],
+  ['an entry of another term', { ...append(3, 3), term: 3 }],
+])('%s leaves at once, behind what was held', (_, message) => {
+  acknowledge(2, 1);
+  sentTo(2);
+  expect(spares.take([message])).toEqual([append(3, 2), message]);
+});
+
+test('whoever answers when, each follower is sent every entry once and in order', async () => {
+  const steps = fc.array(fc.constantFrom<'entry' | 'time' | number>('entry', 'time', 2, 3), { maxLength: 40 });
+  await fc.assert(
+    fc.asyncProperty(steps, async (all) => {
+      begin();
+      let last = 0;
+      for (const step of all) {
+        if (step === 'entry') late.push(...spares.take([append(2, ++last), append(3, last)]));
+        else if (step === 'time') await scheduler.advance(4);
+        else acknowledge(step, last);
+      }
+      await scheduler.advance(SPELL_MS);
+      for (const follower of [2, 3]) {
+        const sent = late.flatMap((each) => (each.type === 'append' && each.to === follower ? each.entries : []));
+        expect(sent.map(({ index }) => index)).toEqual(Array.from({ length: last }, (_, i) => i + 1));
+      }
+    }),
+  );
+});

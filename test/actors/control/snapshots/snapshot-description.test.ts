@@ -1,0 +1,66 @@
+import { expect, test } from 'vitest';
+import { decodeDescription, encodeDescription } from '../../../../src/actors/control/snapshots/snapshot-description.js';
+import { snapshotName } from '../../../../src/actors/data/snapshot-files.js';
+import { MalformedBytes } from '../../../../src/base/byte-reader.js';
+import { EMPTY_MAP } from '../../../../src/cluster/map/cluster-map.js';
+import { NO_DICTIONARIES } from '../../../../src/cluster/dictionaries/dictionaries.js';
+import { encodeMap } from '../../../../src/cluster/map/map-codec.js';
+import { NO_MEMBERS } from '../../../../src/cluster/membership/members.js';
+import { NO_USERS } from '../../../../src/cluster/users/users.js';
+import { newMap } from '../../../cluster/some-maps.js';
+import { user } from '../../../cluster/some-users.js';
+
+const description = {
+  file: { name: snapshotName(12, 3, 0xffffffff), bytes: 4096, checksum: 0xffffffff },
+  members: NO_MEMBERS,
+  map: newMap(3, 2),
+  users: [user('ann')],
+  dictionaries: NO_DICTIONARIES,
+};
+
+test('a description reads as it was written', () => {
+  expect(decodeDescription(encodeDescription(description))).toEqual(description);
+});
+
+test('without users a description has the form that 0.1.0 reads and has written', () => {
+  const bytes = encodeDescription({ ...description, users: NO_USERS });
+  expect([bytes[0], encodeDescription(description)[0]]).toEqual([2, 3]);
+  expect(decodeDescription(bytes)).toEqual({ ...description, users: NO_USERS });
+});
+
+test('dictionaries are in a form of their own, from the first one on', () => {
+  const dictionaries = { list: [{ number: 2, bytes: Uint8Array.of(1, 2, 3) }], open: 2, next: 3 };
+  const bytes = encodeDescription({ ...description, dictionaries });
+  expect(bytes[0]).toBe(4);
+  expect(decodeDescription(bytes)).toEqual({ ...description, dictionaries });
+  // The numbers of those that are gone are never given again.
+  const gone = { ...description, dictionaries: { list: [], open: 0, next: 3 } };
+  expect(decodeDescription(encodeDescription(gone))).toEqual(gone);
+});
+
+test('a description from before there were maps reads as one with an empty map', () => {
+  // The same bytes, but for the map at the end: its length and an empty one.
+  const bytes = encodeDescription({ ...description, map: EMPTY_MAP, users: NO_USERS });
+  bytes[0] = 1;
+  const before = bytes.subarray(0, bytes.length - encodeMap(EMPTY_MAP).length - 1);
+  expect(decodeDescription(before)).toEqual({ ...description, map: EMPTY_MAP, users: NO_USERS });
+});
+
+test('every cut of a description is refused', () => {
+  const bytes = encodeDescription(description);
+  for (let length = 0; length < bytes.length; length++) {
+    expect(() => decodeDescription(bytes.subarray(0, length)), `cut at ${length}`).toThrow(MalformedBytes);
+  }
+});
+
+test.each([
+  '../../etc/passwd',
+  'snapshot-1-2-0/../x',
+  'snapshot-1-2',
+  'snapshot--1-2-00000000',
+  '',
+  'snapshot-1-2-00000000.old',
+])('the name "%s" from the network is refused: it would name another file', (name) => {
+  const bytes = encodeDescription({ ...description, file: { ...description.file, name } });
+  expect(() => decodeDescription(bytes)).toThrow(MalformedBytes);
+});

@@ -1,0 +1,99 @@
+/** What the service of a partition does that no request asks for. */
+import { beforeEach, expect, test } from 'vitest';
+import { locationAt } from '../../../../src/store/segments/layout.js';
+import { RecordRefs, RecordView } from '../../../../src/store/segments/record.js';
+import { ALWAYS, FOREVER } from '../../../../src/store/requests.js';
+import { ServedPartition, set } from './served-partition.js';
+
+let served: ServedPartition;
+
+beforeEach(() => {
+  served = new ServedPartition();
+});
+
+test('values that are over are removed without anybody asking', () => {
+  served.committed(set('1', { lifetime: { type: 'ttl', ttlMs: 10 } }));
+  served.service.upkeep.step();
+  expect(served.primary.lastIndex).toBe(1);
+  served.wallMs += 10;
+  served.service.upkeep.step();
+  expect(served.primary.lastIndex).toBe(2);
+  expect(served.primary.store.values.keyCount).toBe(0);
+});
+
+test('segments that cleaning wants, and whose bytes are elsewhere, are rebuilt for it, one after the other', async () => {
+  const plain = { lifetime: FOREVER, condition: ALWAYS, returnOld: false };
+  const text = new TextEncoder();
+  const { partition } = served.primary.store;
+  const { table } = partition;
+  for (let i = 0; i < 20; i++)
+    served.committed({ type: 'set', key: text.encode(`key-${i}`), value: text.encode('x'.repeat(900)), ...plain });
+  const sealed = [...table.all()].filter(({ state }) => state === 'sealed').map(({ number }) => number);
+  expect(sealed.length).toBeGreaterThan(2);
+  const bytesOf = new Map(sealed.map((number) => [number, table.get(number).bytes.slice(0, table.get(number).length)]));
+  // As if their values had ended where nobody could clean: at a primary that has folded them.
+  const ended = new RecordRefs();
+  const view = new RecordView();
+  for (const number of sealed) {
+    for (let offset = 0; offset < table.get(number).length; offset += view.sizeBytes) {
+      partition.readAt(locationAt(number, offset), view);
+      if (offset > 0) ended.add(partition.tagOf(view), locationAt(number, offset), view.sizeBytes);
+    }
+  }
+  partition.remove(ended);
+  for (const number of sealed) table.dropBytes(number);
+  const liveBytes = table.liveBytes;
+  expect(liveBytes / table.writtenBytes).toBeLessThan(0.6);
+  served.service.upkeep.step();
+  served.service.upkeep.step();
+  for (let done = 0; done < served.rebuilds.length; done++) {
+    expect(served.rebuilds).toHaveLength(done + 1);
+    const { numbers, resolve } = served.rebuilds[done] ?? { numbers: [], resolve: () => undefined };
+    for (const number of numbers) partition.restoreBytes(number, bytesOf.get(number) ?? new Uint8Array(0));
+    resolve();
+    await served.scheduler.settle();
+  }
+  expect(served.rebuilds.length).toBeGreaterThan(1);
+  expect(table.liveBytes).toBe(liveBytes);
+  expect(table.liveBytes / table.writtenBytes).toBeGreaterThan(0.85);
+});
+
+test('an old dictionary is needed until all is committed that stood in the log when nothing was packed with it (I21)', () => {
+  const { packer, primary, service } = served;
+  const [one, two] = [1, 2].map((number) => ({
+    number,
+    bytes: new TextEncoder().encode(`${number} ${'a-'.repeat(40)}`),
+  }));
+  packer.take([one!], 1);
+  const value = new TextEncoder().encode('a-'.repeat(60));
+  served.committed(set('', { value: packer.pack(value, 1_000), isPacked: true }));
+  packer.take([two!], 2);
+  // Whoever takes over without this entry finds the value of before.
+  served.execute(set('x'));
+  service.upkeep.step();
+  expect(primary.lastIndex).toBe(2);
+  expect(service.upkeep.packedFrom).toBeLessThan(2);
+  served.commit();
+  expect(service.upkeep.packedFrom).toBe(2);
+});
+
+test('what transactions leave to be cleaned is done in steps, and not by the next plain write', () => {
+  const { store } = served.primary;
+  const { table } = store.partition;
+  // As a real primary has it during each of them.
+  store.leavesCleaning = true;
+  for (let i = 0; i < 1_500; i++) {
+    const key = Buffer.from(`key-${i % 2 === 0 ? 'hot' : i % 600}`);
+    const write = { key, value: Buffer.alloc(900), lifetime: FOREVER, condition: ALWAYS, returnOld: false };
+    served.committed({ type: 'transaction', key, unchanged: [], requests: [{ type: 'set', ...write }] });
+  }
+  store.leavesCleaning = false;
+  const { writtenBytes } = table;
+  expect(table.liveBytes).toBeLessThan(writtenBytes / 4);
+  served.committed(set('1'));
+  expect(table.writtenBytes).toBeGreaterThan(0.9 * writtenBytes);
+  let steps = 1;
+  for (; served.service.upkeep.step(); steps++) served.committed(set('1'));
+  expect(steps).toBeGreaterThan(1);
+  expect(table.liveBytes).toBeGreaterThan(0.7 * table.writtenBytes);
+});

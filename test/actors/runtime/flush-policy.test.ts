@@ -1,0 +1,51 @@
+import { beforeEach, expect, test } from 'vitest';
+import { FlushPolicy } from '../../../src/actors/runtime/flush-policy.js';
+
+let later: (() => void)[];
+let gathering: FlushPolicy;
+beforeEach(() => {
+  later = [];
+  gathering = new FlushPolicy((task) => later.push(task));
+});
+
+/** What happens in a turn with so many reads: r for each, s for what it sends, and a bar where the sockets are through. */
+function turn(reads: number): string {
+  let seen = '';
+  const take = (): void => {
+    gathering.add(() => (seen += 's'));
+    seen += 'r';
+  };
+  for (let i = 0; i < reads; i++) gathering.read(take, undefined);
+  seen += '|';
+  for (const task of later.splice(0)) task();
+  return seen;
+}
+
+const turns = (count: number, reads: number): string[] => Array.from({ length: count }, () => turn(reads));
+
+test('a busy thread sends once a turn', () => {
+  expect(new Set(turns(50, 2))).toEqual(new Set(['rr|ss']));
+});
+
+test('a thread that is asked one thing at a time soon sends at the end of the read', () => {
+  expect(turns(5, 1)).toEqual(['r|s', 'r|s', 'r|s', 'rs|', 'rs|']);
+  expect(turns(99, 1).filter((seen) => seen === 'r|s')).toHaveLength(3);
+});
+
+test('it gathers again when it has become busy', () => {
+  turns(5, 1);
+  expect(new Set(turns(50, 4).slice(10))).toEqual(new Set(['rrrr|ssss']));
+});
+
+test('a task that adds itself for ever lets the turn end, and goes on in the next', () => {
+  turns(5, 1);
+  let runs = 0;
+  const again = (): void => {
+    runs++;
+    gathering.add(again);
+  };
+  gathering.read(() => gathering.add(again), undefined);
+  expect(runs).toBe(4);
+  turn(0);
+  expect(runs).toBe(8);
+});

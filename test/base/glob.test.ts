@@ -1,0 +1,96 @@
+import fc from 'fast-check';
+import { describe, expect, test } from 'vitest';
+import { literalPrefix, matchesGlob } from '../../src/base/glob.js';
+
+/** Whether a class such as [^a-c] has the letter, and what is behind it. */
+function readClass(pattern: string, letter: string): { readonly has: boolean; readonly rest: string } {
+  // Escaped, a range (whatever its end is), or itself.
+  const [, negated, inner = '', rest = ''] = /^\[(\^?)((?:\\[^]|[^\]]-[^]|[^\]])*)\]?([^]*)$/.exec(pattern) ?? [];
+  const isIn = (inner.match(/\\[^]|[^]-[^]|[^]/g) ?? []).some((part) => {
+    if (part.length === 2) return part[1] === letter;
+    const [from = '', to = ''] = [part.at(0), part.at(-1)].sort();
+    return letter >= from && letter <= to;
+  });
+  return { has: isIn !== (negated === '^'), rest };
+}
+
+/** Tries everything, by the definition. */
+function plainlyMatches(pattern: string, text: string): boolean {
+  const [first] = pattern;
+  if (first === undefined) return text === '';
+  if (first === '*') {
+    return plainlyMatches(pattern.slice(1), text) || (text !== '' && plainlyMatches(pattern, text.slice(1)));
+  }
+  const [letter] = text;
+  if (letter === undefined) return false;
+  if (first === '?') return plainlyMatches(pattern.slice(1), text.slice(1));
+  if (first === '[') {
+    const { has, rest } = readClass(pattern, letter);
+    return has && plainlyMatches(rest, text.slice(1));
+  }
+  const isEscape = first === '\\' && pattern.length > 1;
+  return pattern[isEscape ? 1 : 0] === letter && plainlyMatches(pattern.slice(isEscape ? 2 : 1), text.slice(1));
+}
+
+const matches = (pattern: string, text: string): boolean => matchesGlob(Buffer.from(pattern), Buffer.from(text));
+
+test.each([
+  ['user:*', 'user:1', 'use:1'],
+  ['h?llo', 'hello', 'hllo'],
+  ['h[ae]llo', 'hallo', 'hillo'],
+  ['h[^e]llo', 'hallo', 'hello'],
+  ['h[a-c]llo', 'hbllo', 'hdllo'],
+  ['h[c-a]llo', 'hbllo', 'hdllo'],
+  [String.raw`a\*`, 'a*', 'ab'],
+  [String.raw`[\]]`, ']', '\\'],
+  ['a\\', 'a\\', 'a'],
+  ['[abc', 'c', 'd'],
+  ['a**b', 'ab', 'abc'],
+  ['', '', 'a'],
+])('%j matches %j and not %j', (pattern, text, other) => {
+  expect(matches(pattern, text)).toBe(true);
+  expect(matches(pattern, other)).toBe(false);
+});
+
+describe('of any pattern and text', () => {
+  const letters = fc.constantFrom(...'aabbc-^]');
+  const somePattern = fc.string({ unit: fc.constantFrom(...'aabbc**?[[]^-\\'), maxLength: 12 });
+  const someText = fc.string({ unit: letters, maxLength: 10 });
+
+  test('the same is said as by trying everything', () => {
+    fc.assert(
+      fc.property(somePattern, someText, (pattern, text) => {
+        expect(matches(pattern, text)).toBe(plainlyMatches(pattern, text));
+      }),
+      { numRuns: 5_000 },
+    );
+  });
+
+  test('what matches begins with the literal prefix', () => {
+    fc.assert(
+      fc.property(somePattern, someText, (pattern, text) => {
+        const prefix = Buffer.from(literalPrefix(Buffer.from(pattern))).toString();
+        expect(!matches(pattern, text) || text.startsWith(prefix)).toBe(true);
+      }),
+      { numRuns: 5_000 },
+    );
+  });
+});
+
+test('the prefix goes as far as the pattern is literal', () => {
+  const prefixOf = (pattern: string): string => Buffer.from(literalPrefix(Buffer.from(pattern))).toString();
+  expect(['user:*', String.raw`a\*b?`, 'a[b]', 'all', '*a'].map(prefixOf)).toEqual(['user:', 'a*b', 'a', 'all', '']);
+});
+
+test('a hostile pattern looks at each byte of the text a few times only', () => {
+  let looks = 0;
+  const text = new Proxy(new Uint8Array(2_000).fill(0x61), {
+    get: (bytes, name) => {
+      if (name !== 'length') looks++;
+      return Reflect.get(bytes, name, bytes) as unknown;
+    },
+  });
+  const pattern = Buffer.from(`${'*a'.repeat(50)}*b`);
+  expect(matchesGlob(pattern, text)).toBe(false);
+  expect(looks).toBeLessThanOrEqual(pattern.length * text.length);
+});

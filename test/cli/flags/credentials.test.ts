@@ -1,0 +1,39 @@
+/** What a command shows of whoever types it, and what it says where that cannot be used. */
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterEach, beforeEach, expect, test, vi } from 'vitest';
+import { credentialsOf } from '../../../src/cli/flags/credentials.js';
+import { runLocalCluster } from '../../../src/cli/nodes/local-cluster.js';
+
+let folder: string;
+beforeEach(() => {
+  folder = mkdtempSync(join(tmpdir(), 'dcache-credentials-'));
+});
+afterEach(() => {
+  vi.unstubAllEnvs();
+  rmSync(folder, { recursive: true });
+});
+
+test('a password is what stands in its file, without the line end of the editor', () => {
+  const file = join(folder, 'password');
+  writeFileSync(file, ' with spaces \r\n');
+  expect(credentialsOf({ user: 'shop', 'password-file': file })).toMatchObject({ password: ' with spaces ' });
+  expect(() => credentialsOf({ 'password-file': join(folder, 'none') })).toThrow(/^--password-file cannot be read/);
+});
+
+test('a local cluster is not begun where its nodes could not be asked whether they serve', async () => {
+  vi.stubEnv('DCACHE_USER', 'root');
+  vi.stubEnv('DCACHE_PASSWORD', '');
+  const options = {
+    mode: 'raft',
+    nodes: 3,
+    k: undefined,
+    m: undefined,
+    basePort: 7_100,
+    dataDir: folder,
+    logLevel: 'info',
+    say: () => undefined,
+  };
+  await expect(runLocalCluster(options)).rejects.toMatchObject({ code: 'CONFIG_INVALID' });
+});

@@ -1,0 +1,57 @@
+/** Commands that people are told to type have to work as they stand. */
+import { expect, test } from 'vitest';
+import { joinCommand, startCommand as startCommandOf } from '../../../src/cli/hints/start-command.js';
+import { newMap } from '../../cluster/some-maps.js';
+import { replaceCommand } from '../../../src/reports/status/start-command.js';
+import { clusterOf, DOWN } from '../some-reports.js';
+
+test('a node of the default layout is started again with what all were started with', () => {
+  const report = clusterOf(newMap(2, 1), { 2: DOWN });
+  const [, down] = report.nodes;
+  expect(down && startCommandOf(down, report)).toBe('dcache node start --id n2 --mode ecc --nodes 3 --k 2 --m 1');
+});
+
+test('what a node has said itself is shown as it is', () => {
+  const startCommand = "/opt/dcache node start --id n2 --data-dir '/srv/my data'";
+  const report = clusterOf(newMap(2, 1), { 2: { ...DOWN, startCommand } });
+  const [, down] = report.nodes;
+  expect(down && startCommandOf(down, report)).toBe(startCommand);
+});
+
+test('one that joins is started like those that are there, with files and a folder of its own', () => {
+  const startCommand =
+    'dcache node start --id n1 --mode ecc --nodes 3 --k 2 --m 1 --data-dir /d/ecc/n1 --max-memory 2gb --tls-cert /tls/n1.pem --tls-key /tls/n1-key.pem';
+  const report = clusterOf(newMap(2, 1), { 1: { startCommand } });
+  expect(joinCommand('n4', report)).toBe(
+    'dcache node start --id n4 --mode ecc --nodes 3 --k 2 --m 1 --data-dir /d/ecc/n4 --max-memory 2gb --tls-cert /tls/n4.pem --tls-key /tls/n4-key.pem',
+  );
+});
+
+test('where nodes have addresses of their own, HOST stands for that of the machine that is to come', () => {
+  const own = '--listen 10.0.0.1:7101 --control-listen 10.0.0.1:7201 --data-dir /srv/n1 --advertise-host 10.0.0.1';
+  const startCommand = `dcache node start --id n1 --peers n1=10.0.0.1:7201,n2=10.0.0.2:7201 ${own}`;
+  const report = clusterOf(undefined, { 1: { startCommand, clientAddress: '10.0.0.1:7101' } });
+  const [first] = report.nodes;
+  const flags = '--listen HOST:7101 --control-listen HOST:7201 --data-dir /srv';
+  expect(joinCommand('spare', report)).toBe(
+    `dcache node start --id spare --peers n1=10.0.0.1:7201,n2=10.0.0.2:7201 ${flags}/spare --advertise-host HOST`,
+  );
+  expect(first && replaceCommand(first)).toBe(
+    `dcache node start --id n1 --peers n1=10.0.0.1:7201,n2=10.0.0.2:7201 ${flags}/n1 --advertise-host HOST --replace`,
+  );
+});
+
+test('one that joins finds the others, and has their code, though the first of them was removed', () => {
+  const { nodes } = clusterOf(newMap(2, 1));
+  const rest = { nodes: nodes.slice(1) };
+  expect(joinCommand('n1', rest)).toBe('dcache node start --id n1 --mode ecc --nodes 3 --k 2 --m 1');
+  expect(joinCommand('n4', { nodes: nodes.slice(0, 2) })).toContain('--nodes 3 --k 2 --m 1');
+});
+
+test('of one with addresses of its own it can only be said that they are needed', () => {
+  const report = clusterOf(undefined, { 3: { clientAddress: '10.0.0.3:7101' } });
+  const [, , third] = report.nodes;
+  expect(third && startCommandOf(third, report)).toBe('dcache node start --id n3 ... (as it was started before)');
+  expect(joinCommand('n4', report)).toContain('--peers');
+  expect(joinCommand('spare', clusterOf(undefined))).toContain('--peers');
+});

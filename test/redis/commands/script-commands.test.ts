@@ -1,0 +1,142 @@
+/** EVAL and its kin at the Redis port, in front of a cache that answers when the test says so. */
+import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { DcacheError } from '../../../src/base/errors.js';
+import type { Role, User } from '../../../src/cluster/users/users.js';
+import { Access } from '../../../src/service/access.js';
+import type { KvReply, KvRequest } from '../../../src/store/requests.js';
+import { isScripted } from '../../../src/store/scripts.js';
+import { FakeRedisPort } from '../../support/fake-redis-port.js';
+import { request, type RedisSocket } from '../../support/redis-socket.js';
+import { waitFor } from '../../support/wait-for.js';
+import { EmptyCache } from '../scripts/empty-cache.js';
+
+interface Asked {
+  readonly request: KvRequest;
+  readonly answer: (reply: KvReply) => void;
+  readonly fail: (error: unknown) => void;
+}
+
+const SHA1 = 'e0e1f9fabfc9d4800c877a703b823ac0578ff8db';
+const encodedReply = (text: string): KvReply => ({ type: 'transaction', replies: [], encodedReply: Buffer.from(text) });
+
+let asked: Asked[];
+let access: Access;
+let port: FakeRedisPort;
+let client: RedisSocket;
+
+beforeEach(async () => {
+  asked = [];
+  access = new Access();
+  const execute = (wanted: KvRequest): Promise<KvReply> =>
+    new Promise((answer, fail) => void asked.push({ request: wanted, answer, fail }));
+  port = await FakeRedisPort.open(execute, access);
+  client = await port.connect();
+});
+afterEach(() => port.close());
+
+const send = (...lines: string[]): void => client.send(Buffer.concat(lines.map((line) => request(...line.split(' ')))));
+const arrived = (count: number): Promise<void> =>
+  waitFor(`${count} requests have arrived`, () => asked.length >= count);
+const keysAsked = (): string[] =>
+  asked.map(({ request: one }) => (one.type === 'transaction' ? one.requests : [one]).map(keyOf).join(' '));
+const keyOf = (one: KvRequest): string => ('key' in one ? Buffer.from(one.key).toString() : one.type);
+
+describe('a script', () => {
+  test('goes to where its keys are, and what it tells goes to the client as it is', async () => {
+    send('EVAL return(1) 1 k x');
+    await arrived(1);
+    expect(asked[0]?.request).toMatchObject({ type: 'transaction', script: { readsOnly: false } });
+    expect(keysAsked()).toEqual(['k']);
+    asked[0]?.answer(encodedReply('*1\r\n+as it is\r\n'));
+    expect(await client.reply()).toBe('*1\r\n+as it is\r\n');
+  });
+
+  test('of one key lets what concerns others go by; of several it keeps its place', async () => {
+    send('EVAL return(1) 1 a', 'GET b', 'EVAL return(1) 2 a b', 'GET c');
+    await arrived(2);
+    expect(keysAsked()).toEqual(['a', 'b']);
+    asked[0]?.answer(encodedReply(':1\r\n'));
+    asked[1]?.answer({ type: 'get', value: null, version: 0 });
+    await arrived(3);
+    expect(keysAsked()).toEqual(['a', 'b', 'a b']);
+    asked[2]?.answer(encodedReply(':1\r\n'));
+    await arrived(4);
+  });
+
+  test('whose answer was lost is told so, in words after which nobody sends it again', async () => {
+    send('EVAL return(1) 1 a');
+    await arrived(1);
+    asked[0]?.fail(new DcacheError('OUTCOME_UNKNOWN', 'the connection broke'));
+    expect(await client.reply()).toBe('-ERR outcome unknown: the connection broke\r\n');
+  });
+
+  test('without keys runs at once', async () => {
+    expect(await client.ask('EVAL', 'return {1, ARGV[1]}', '0', 'x')).toBe('*2\r\n:1\r\n$1\r\nx\r\n');
+    expect(asked).toEqual([]);
+  });
+});
+
+describe('a script that is known by its digest only', () => {
+  test('runs after it has come in whole', async () => {
+    expect(await client.ask('EVALSHA', SHA1, '0')).toBe('-NOSCRIPT No matching script. Please use EVAL.\r\n');
+    expect(await client.ask('EVAL', 'return 1', '0')).toBe(':1\r\n');
+    expect(await client.ask('EVALSHA', SHA1.toUpperCase(), '0')).toBe(':1\r\n');
+  });
+
+  test('is looked for at other nodes, and what comes behind it waits', async () => {
+    let find: ((text: Uint8Array | undefined) => void) | undefined;
+    port.scripts.findElsewhere = (digest) => {
+      expect(digest).toBe(SHA1);
+      return new Promise((resolve) => (find = resolve));
+    };
+    send(`EVALSHA ${SHA1} 1 k`, 'GET k');
+    await waitFor('it is looked for', () => find !== undefined);
+    expect(asked).toEqual([]);
+    find?.(Buffer.from('return 1'));
+    await arrived(1);
+    expect(asked.map(({ request: one }) => isScripted(one))).toEqual([true]);
+    asked[0]?.answer(encodedReply(':1\r\n'));
+    await arrived(2);
+    expect(await client.reply()).toBe(':1\r\n');
+  });
+});
+
+describe('a user', () => {
+  const user = (role: Role): User => ({ name: 'default', role, prefixes: [], passwords: [], needsNoPassword: true });
+
+  test.each<[Role, string, boolean]>([
+    ['write', 'EVAL return(1) 1 k', false],
+    ['write', 'EVAL_RO return(1) 1 k', true],
+    ['read', 'EVAL return(1) 1 k', true],
+  ])('who may %s runs %s; it only reads: %s', async (role, line, readsOnly) => {
+    access.setUsers([user(role)]);
+    send(line);
+    await arrived(1);
+    expect(asked[0]?.request).toMatchObject({ script: { readsOnly } });
+  });
+
+  test('runs scripts about his keys only', async () => {
+    access.setUsers([{ ...user('write'), prefixes: [Buffer.from('mine:')] }]);
+    expect(await client.ask('EVAL', 'return 1', '1', 'yours:1')).toMatch(/^-NOPERM .*yours:1/);
+    expect(asked).toEqual([]);
+  });
+});
+
+test('a node that has just started runs no script as for the version that its log began with', async () => {
+  const [unknown, cache] = [new Access(undefined, false), new EmptyCache()];
+  const starting = await FakeRedisPort.open((wanted) => Promise.resolve(cache.answer(wanted)), unknown);
+  try {
+    const { clusterVersion } = starting.cache;
+    starting.cache.clusterVersion = 1;
+    const early = await starting.connect();
+    early.send(
+      Buffer.concat([request('PING'), request('EVAL', "return redis.call('INCR', KEYS[1] .. 1)", '1', 'job')]),
+    );
+    await early.reply();
+    starting.cache.clusterVersion = clusterVersion;
+    unknown.setUsers([]);
+    expect(await early.reply()).toBe(':1\r\n');
+  } finally {
+    await starting.close();
+  }
+});

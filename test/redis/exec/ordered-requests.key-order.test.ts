@@ -1,0 +1,139 @@
+/** Any schedule of what a connection does, against the rules in the header of ordered-requests.ts. */
+import fc from 'fast-check';
+import { describe, expect, test } from 'vitest';
+import { KeyOrder, type Touch } from '../../../src/redis/exec/ordered-requests.js';
+
+interface Work {
+  readonly id: number;
+  /** Undefined: all keys. A set: one write to several keys. */
+  readonly key: number | Set<number> | undefined;
+  readonly touch: Touch;
+  state: 'waits' | 'begun' | 'placed' | 'over';
+}
+
+const keysOf = ({ key }: Work): readonly number[] => (typeof key === 'number' ? [key] : [...(key ?? [])]);
+
+/** Begins work in an order and ends it in another, and notes what went on. */
+class Connection {
+  readonly works: Work[] = [];
+  readonly begun: Work[] = [];
+  readonly broken: string[] = [];
+  private readonly order = new KeyOrder();
+
+  /** @param placedAtOnce before `begin` returns, as a primary on the same node does */
+  enter(key: Work['key'], touch: Touch, placedAtOnce = false): Work {
+    const work: Work = { id: this.works.length, key, touch, state: 'waits' };
+    this.works.push(work);
+    const begin = (): void => {
+      this.check(work);
+      work.state = 'begun';
+      this.begun.push(work);
+      if (placedAtOnce) this.place(work);
+    };
+    if (key === undefined) this.order.enterAsBarrier(begin);
+    else if (key instanceof Set) this.order.enterAll(key, begin);
+    else this.order.enter(key, touch, begin);
+    return work;
+  }
+
+  place(work: Work): void {
+    if (typeof work.key !== 'number' || work.touch !== 'writes' || work.state !== 'begun') return;
+    work.state = 'placed';
+    this.order.placed(work.key);
+  }
+
+  end(work: Work): void {
+    if (work.state !== 'begun' && work.state !== 'placed') return;
+    const wasPlaced = work.state === 'placed';
+    work.state = 'over';
+    if (work.key === undefined) this.order.aloneOver();
+    else if (work.key instanceof Set) this.order.allOver(work.key);
+    else this.order.over(work.key, work.touch, wasPlaced);
+  }
+
+  /** The rules: what came before `work` and what `work` would see or be seen by lets it begin. */
+  private check(work: Work): void {
+    for (const before of this.works.slice(0, work.id)) {
+      const isInProgress = before.state === 'waits' || before.state === 'begun';
+      const concernsAll = work.key === undefined || before.key === undefined;
+      if (concernsAll && before.state !== 'over') this.report(work, before);
+      if (!keysOf(work).some((key) => keysOf(before).includes(key)) || !isInProgress) continue;
+      const readsTogether = work.touch === 'reads' && before.touch === 'reads' && before.state === 'begun';
+      if (!readsTogether) this.report(work, before);
+    }
+  }
+
+  private report(work: Work, before: Work): void {
+    this.broken.push(`${work.id} begins while ${before.id} ${before.state}`);
+  }
+}
+
+const someStep = fc.oneof(
+  { weight: 6, arbitrary: fc.record({ does: fc.constantFrom('reads', 'writes', 'writesAtOnce'), key: fc.nat(2) }) },
+  { weight: 3, arbitrary: fc.record({ does: fc.constant('writesSeveral'), key: fc.nat(8) }) },
+  { weight: 1, arbitrary: fc.record({ does: fc.constant('alone'), key: fc.constant(0) }) },
+  { weight: 8, arbitrary: fc.record({ does: fc.constantFrom('place', 'end'), key: fc.nat() }) },
+);
+
+function play(connection: Connection, { does, key }: { does: string; key: number }): void {
+  if (does === 'alone') return void connection.enter(undefined, 'writes');
+  if (does === 'writesSeveral') return void connection.enter(new Set([key % 3, Math.floor(key / 3)]), 'writes');
+  if (does === 'reads') return void connection.enter(key, 'reads');
+  if (does === 'writes' || does === 'writesAtOnce') {
+    return void connection.enter(key, 'writes', does === 'writesAtOnce');
+  }
+  const inProgress = connection.begun.filter(({ state }) => state !== 'over');
+  const work = inProgress[key % Math.max(1, inProgress.length)];
+  if (work === undefined) return;
+  if (does === 'place') connection.place(work);
+  else connection.end(work);
+}
+
+describe('under any schedule', () => {
+  test('nothing begins before what it must not see or overtake, and everything begins in the end', () => {
+    fc.assert(
+      fc.property(fc.array(someStep, { maxLength: 60 }), (steps) => {
+        const connection = new Connection();
+        for (const step of steps) play(connection, step);
+        // The list grows while it is walked: each end lets others begin.
+        for (const work of connection.begun) connection.end(work);
+        expect(connection.broken).toEqual([]);
+        expect(connection.works.filter(({ state }) => state !== 'over')).toEqual([]);
+      }),
+      { numRuns: 2_000 },
+    );
+  });
+});
+
+describe('does not wait without need', () => {
+  const states = (connection: Connection): string[] => connection.works.map(({ state }) => state);
+
+  test('for other keys', () => {
+    const connection = new Connection();
+    connection.enter(1, 'writes');
+    connection.enter(2, 'writes');
+    expect(states(connection)).toEqual(['begun', 'begun']);
+  });
+
+  test('for keys that a write to several keys does not name', () => {
+    const connection = new Connection();
+    connection.enter(1, 'writes');
+    connection.enter(new Set([2, 3]), 'writes');
+    connection.enter(4, 'writes');
+    expect(states(connection)).toEqual(['begun', 'begun', 'begun']);
+  });
+
+  test('for the answer of a write that is placed', () => {
+    const connection = new Connection();
+    for (let i = 0; i < 3; i++) connection.enter(1, 'writes', true);
+    connection.enter(1, 'reads');
+    expect(states(connection)).toEqual(['placed', 'placed', 'placed', 'begun']);
+  });
+
+  test('for other reads', () => {
+    const connection = new Connection();
+    connection.enter(1, 'reads');
+    connection.enter(1, 'reads');
+    expect(states(connection)).toEqual(['begun', 'begun']);
+  });
+});

@@ -1,0 +1,23 @@
+import { expect, test } from 'vitest';
+import { finished, ITEMS_A_PIECE, sortPaced } from '../../../src/redis/exec/pacing.js';
+
+const itemsOf = (length: number): { readonly key: number; readonly place: number }[] =>
+  Array.from({ length }, (_, place) => ({ key: (place * 7_919) % 101, place }));
+
+test.each([0, 1, ITEMS_A_PIECE, ITEMS_A_PIECE + 1, 9_999])(
+  '%i items are sorted, and equal ones keep their order',
+  (n) => {
+    const items = itemsOf(n);
+    expect(finished(sortPaced(items, (a, b) => a.key - b.key))).toEqual(items.toSorted((a, b) => a.key - b.key));
+  },
+);
+
+test('between two pauses of a sort only so much is compared, however many there are', () => {
+  let [compared, most] = [0, 0];
+  const pieces = sortPaced(itemsOf(100_000), (a, b) => {
+    most = Math.max(most, ++compared);
+    return a.key - b.key;
+  });
+  while (pieces.next().done !== true) compared = 0;
+  expect(most).toBeLessThan(15 * ITEMS_A_PIECE);
+});

@@ -1,0 +1,47 @@
+/** Replies that take long to put together: a piece a turn, and the same bytes as at once. */
+import { expect, test } from 'vitest';
+import { COMMANDS } from '../../../src/redis/commands/command-table.js';
+import { StringList } from '../../../src/redis/resp/large-replies.js';
+import { isLarge, type Protocol, type Reply, writeReply } from '../../../src/redis/resp/replies.js';
+import { encodeFields } from '../../../src/store/hashes/fields.js';
+import { encodeAny } from '../../../src/store/hashes/hash-answers.js';
+
+const FIELDS = encodeFields(
+  Array.from({ length: 50_000 }, (_, i) => ({ name: Buffer.from(`f${i}`), value: Buffer.alloc(i % 30, 'v') })),
+);
+
+function sent(reply: Reply, protocol: Protocol): Buffer {
+  const parts: Uint8Array[] = [];
+  const bytes = (part: Uint8Array): void => void parts.push(part);
+  writeReply({ text: (text) => bytes(Buffer.from(text, 'latin1')), bytes, pinned: () => undefined }, reply, protocol);
+  return Buffer.concat(parts);
+}
+
+test.each([
+  ['HGETALL', FIELDS],
+  ['HKEYS', FIELDS],
+  ['HVALS', FIELDS],
+  ['DUMP', encodeAny('hash', FIELDS)],
+  ['DUMP', encodeAny(undefined, Buffer.alloc(9_000_000, 'dcache '))],
+])('%s gives others their turn', (name, value) => {
+  const plan = COMMANDS.get(name.toLowerCase())?.plan?.([Buffer.from('key')]);
+  const reply = plan?.toReply([{ type: 'get', value, version: 1 }]) ?? null;
+  if (!isLarge(reply)) throw new Error('it is put together at once');
+  const pieces = reply.inPieces();
+  let turns = 1;
+  let next = pieces.next();
+  for (; next.done !== true; next = pieces.next()) turns++;
+  expect(turns).toBeGreaterThan(2);
+  for (const protocol of [2, 3] as const) {
+    expect(Buffer.compare(sent(next.value, protocol), sent(reply, protocol))).toBe(0);
+  }
+});
+
+test('a list of names is that of the names, however many there are', () => {
+  for (const count of [0, 1, 50_000]) {
+    const names = Array.from({ length: count }, (_, i) => Buffer.from(`key:${i}`));
+    const list = new StringList();
+    for (const name of names) list.add(name);
+    expect(Buffer.compare(sent(list.reply, 2), sent(names, 2))).toBe(0);
+  }
+});

@@ -1,0 +1,298 @@
+/** Connections to the Redis port, in front of a cache that answers when the test says so. */
+import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
+import { DcacheError } from '../../../src/base/errors.js';
+import type { KeyReply, KvReply, KvRequest } from '../../../src/store/requests.js';
+import { SLOW_MS } from '../../../src/reports/activity/slow-requests.js';
+import { encodeDump } from '../../../src/redis/dump/dump-format.js';
+import type { SlotOwners } from '../../../src/redis/server/slot-owners.js';
+import { FakeRedisPort } from '../../support/fake-redis-port.js';
+import { request, type RedisSocket } from '../../support/redis-socket.js';
+import { waitFor } from '../../support/wait-for.js';
+
+interface Asked {
+  readonly request: KvRequest;
+  readonly place: () => void;
+  readonly answer: (reply: KvReply) => void;
+  readonly fail: (error: unknown) => void;
+}
+
+const DONE: KeyReply = { type: 'set', applied: true, version: 1, old: null };
+const valueOf = (text: string): KeyReply => ({ type: 'get', value: Buffer.from(text), version: 1 });
+
+let asked: Asked[];
+let port: FakeRedisPort;
+let client: RedisSocket;
+
+beforeEach(async () => {
+  asked = [];
+  port = await FakeRedisPort.open(
+    (wanted, _, __, onPlaced) =>
+      new Promise((answer, fail) => {
+        asked.push({ request: wanted, place: () => onPlaced?.(), answer, fail });
+      }),
+  );
+  client = await port.connect();
+});
+afterEach(() => port.close());
+
+const send = (...lines: string[]): void => client.send(Buffer.concat(lines.map((line) => request(...line.split(' ')))));
+const arrived = (count: number): Promise<void> =>
+  waitFor(`${count} requests have arrived`, () => asked.length >= count);
+/** Types and keys of what the cache has been asked so far. */
+const askedFor = (): string[] =>
+  asked.map(({ request: one }) => ('key' in one ? `${one.type} ${Buffer.from(one.key).toString()}` : one.type));
+
+describe('a pipeline', () => {
+  test('is answered in its order, in whatever order the cache is ready', async () => {
+    send('GET a', 'GET b', 'PING', 'GET c');
+    await arrived(3);
+    asked[2]?.answer(valueOf('C'));
+    asked[1]?.answer(valueOf('B'));
+    asked[0]?.answer(valueOf('A'));
+    const replies = [];
+    for (let i = 0; i < 4; i++) replies.push(await client.reply());
+    expect(replies).toEqual(['$1\r\nA\r\n', '$1\r\nB\r\n', '+PONG\r\n', '$1\r\nC\r\n']);
+  });
+
+  test('that takes long lets others have their turn', async () => {
+    const began = performance.now();
+    const clock = vi.spyOn(performance, 'now').mockImplementation(() => began + asked.length);
+    const askedInTurns = new Set<number>();
+    const look = (): void => {
+      if (askedInTurns.add(asked.length) && asked.length < 120) setImmediate(look);
+    };
+    client.send(Buffer.concat(Array.from({ length: 120 }, (_, i) => request('SET', `k${i}`, 'v'))));
+    look();
+    await arrived(120).finally(() => clock.mockRestore());
+    expect([...askedInTurns].some((count) => count > 0 && count < 120)).toBe(true);
+  });
+
+  test('does not keep what is ready for long when a request behind it takes its time', async () => {
+    send('GET a', 'GET b');
+    await arrived(2);
+    asked[0]?.answer(valueOf('A'));
+    expect(await client.reply()).toBe('$1\r\nA\r\n');
+    asked[1]?.answer(valueOf('B'));
+    expect(await client.reply()).toBe('$1\r\nB\r\n');
+  });
+
+  test('charges a command for its own time, not for that of those before it', async () => {
+    const realNow = performance.now.bind(performance);
+    let laterMs = 0;
+    const clock = vi.spyOn(performance, 'now').mockImplementation(() => realNow() + laterMs);
+    try {
+      send('WATCH a', 'PING', 'INFO commandstats');
+      await arrived(1);
+      laterMs = 3_600_000;
+      asked[0]?.answer({ type: 'inspect', found: false, version: 0, valueBytes: 0, ttlMs: null, expiresAtMs: null });
+      expect(await client.reply()).toBe('+OK\r\n');
+      expect(await client.reply()).toBe('+PONG\r\n');
+      const usecOf = (info: string, name: string): number =>
+        Number(new RegExp(`${name}:.*?usec=(\\d+)`).exec(info)?.[1]);
+      const info = await client.reply();
+      expect(usecOf(info, 'cmdstat_watch')).toBeGreaterThan(3e9);
+      expect(usecOf(info, 'cmdstat_ping')).toBeLessThan(3e9);
+    } finally {
+      clock.mockRestore();
+    }
+  });
+
+  test('waits with a key while a large dump for it is read', async () => {
+    const dump = encodeDump(Buffer.alloc(9_000_000, 'v'));
+    client.send(Buffer.concat([request('RESTORE', 'a', '0', dump), request('GET', 'a'), request('GET', 'b')]));
+    await arrived(2);
+    expect(askedFor()).toEqual(['get b', 'set a']);
+    asked[1]?.answer(DONE);
+    await arrived(3);
+    expect(askedFor()).toEqual(['get b', 'set a', 'get a']);
+  });
+
+  test('goes on behind a write that is placed, and not before that', async () => {
+    send('SET a 1', 'GET a', 'GET b', 'SET a 2');
+    await arrived(2);
+    expect(askedFor()).toEqual(['set a', 'get b']);
+    asked[0]?.place();
+    await arrived(3);
+    expect(askedFor()).toEqual(['set a', 'get b', 'get a']);
+    asked[2]?.answer(valueOf('1'));
+    await arrived(4);
+    expect(askedFor().at(-1)).toBe('set a');
+  });
+
+  test('stops before EXEC until all of it is answered', async () => {
+    send('MULTI', 'SET a 1', 'GET a', 'EXEC', 'GET b');
+    await arrived(1);
+    expect(askedFor()).toEqual(['transaction a']);
+    asked[0]?.answer({ type: 'transaction', replies: [DONE, valueOf('1')] });
+    await arrived(2);
+    asked[1]?.answer(valueOf('B'));
+    for (const reply of ['+OK', '+QUEUED', '+QUEUED', '*2\r\n+OK\r\n$1\r\n1', '$1\r\nB']) {
+      expect(await client.reply()).toBe(`${reply}\r\n`);
+    }
+  });
+});
+
+test('an MGET whose values are more than may be is refused before all of them have been read', async () => {
+  const value = new Uint8Array(1024 * 1024);
+  const large = await FakeRedisPort.open((one) => {
+    asked.push({ request: one, place: () => undefined, answer: () => undefined, fail: () => undefined });
+    return Promise.resolve({ type: 'get', value, version: 1 });
+  });
+  try {
+    const other = await large.connect();
+    const reply = await other.ask('MGET', ...Array.from({ length: 5_000 }, () => 'a'));
+    expect(reply).toBe('-ERR the values have more than 268435456 bytes; ask for fewer keys at a time\r\n');
+    expect(asked.length).toBeLessThan(5_000);
+  } finally {
+    await large.close();
+  }
+});
+
+describe('what a client is told of a failure', () => {
+  test.each([
+    ['SET a 1', 'OUTCOME_UNKNOWN', '-ERR outcome unknown: why'],
+    ['SET a 1', 'DEADLINE_EXCEEDED', '-ERR outcome unknown: why'],
+    ['GET a', 'DEADLINE_EXCEEDED', '-TRYAGAIN why'],
+    ['SET a 1', 'SHUTTING_DOWN', '-TRYAGAIN why'],
+    ['SET a 1', 'STORE_FULL', "-OOM command not allowed when used memory > 'maxmemory': why"],
+    ['SET a 1', 'DATA_LOSS', '-ERR why'],
+    ['SET a 1', 'INTERNAL', '-ERR outcome unknown: why'],
+    ['GET a', 'INTERNAL', '-ERR why'],
+  ] as const)('%s: %s', async (line, code, answer) => {
+    send(line, 'PING');
+    await arrived(1);
+    asked[0]?.fail(new DcacheError(code, 'why'));
+    expect(await client.reply()).toBe(`${answer}\r\n`);
+    expect(await client.reply()).toBe('+PONG\r\n');
+  });
+
+  test.each(['MSET a 1 b 2', 'DEL a b'])('%s where one of the keys is written and the other is not', async (line) => {
+    send(line);
+    await arrived(2);
+    asked[0]?.fail(new DcacheError('STORE_FULL', 'why'));
+    asked[1]?.answer(line.startsWith('DEL') ? { type: 'delete', deleted: true } : DONE);
+    expect(await client.reply()).toBe('-ERR outcome unknown: 1 of 2 keys may not be written (why)\r\n');
+  });
+
+  test('MSET where no key is written', async () => {
+    send('MSET a 1 b 2');
+    await arrived(2);
+    for (const { fail } of asked) fail(new DcacheError('STORE_FULL', 'why'));
+    expect(await client.reply()).toBe("-OOM command not allowed when used memory > 'maxmemory': why\r\n");
+  });
+
+  test('what is not done and may be in a moment is tried again before anybody hears of it', async () => {
+    send('SET a 1');
+    await arrived(1);
+    asked[0]?.fail(new DcacheError('NO_LEADER', 'an election is under way'));
+    await arrived(2);
+    asked[1]?.answer(DONE);
+    expect(await client.reply()).toBe('+OK\r\n');
+  });
+});
+
+describe('when the node stops', () => {
+  test('what has been begun is answered before the connection ends', async () => {
+    send('SET a 1', 'SET b 1');
+    await arrived(2);
+    const closed = port.server.close(10_000);
+    asked[1]?.answer(DONE);
+    asked[0]?.answer(DONE);
+    expect(await client.rest()).toBe('+OK\r\n+OK\r\n');
+    client.close();
+    await closed;
+  });
+
+  test('a client that does not leave is cut off', async () => {
+    send('SET a 1');
+    await arrived(1);
+    await port.server.close(50);
+    expect(await client.rest()).toBe('');
+    asked[0]?.answer(DONE);
+  });
+});
+
+describe('memory', () => {
+  test('that others have been granted and do not use holds up no value', async () => {
+    const announced = [await port.connect(), await port.connect(), await port.connect()];
+    for (const other of announced) {
+      other.send('*3\r\n$3\r\nSET\r\n$5\r\nlarge\r\n$67000000\r\nx');
+      // Answered: what was sent before it has been read.
+      await (await port.connect()).ask('PING');
+    }
+    client.send(request('SET', 'a', 'x'.repeat(200_000)));
+    await waitFor('the value has arrived', () => asked.length === 1, 10_000);
+  });
+
+  test('for answers is kept in bounds on a connection whose answers are not known yet', async () => {
+    client.socket.pause();
+    client.send(Buffer.concat(Array.from({ length: 1_000 }, (_, i) => request('GET', `key ${i}`))));
+    await arrived(1);
+    await (await port.connect()).ask('PING');
+    // Each may have a megabyte.
+    expect(asked.length).toBeLessThanOrEqual(128);
+  });
+
+  test('is not filled with answers that wait for an earlier one', async () => {
+    send('GET a');
+    await arrived(1);
+    const echo = request('ECHO', 'x'.repeat(60_000));
+    for (let i = 0; i < 2_000; i++) client.send(echo);
+    const other = await port.connect();
+    for (let i = 0; i < 2_000 && client.socket.writableLength > 0; i++) await other.ask('PING');
+    expect(client.socket.writableLength).toBeGreaterThan(0);
+  });
+});
+
+describe('at the port for cluster clients', () => {
+  const [self, other] = [7601, 7602].map((at) => ({ id: String(at), host: '10.0.0.1', port: at })) as [Owner, Owner];
+  type Owner = SlotOwners['self'];
+
+  test('one who asks for a key of another node is sent there, unless he is in the middle of a transaction', async () => {
+    const ofCluster = await FakeRedisPort.open(
+      (wanted) =>
+        Promise.resolve(wanted.type === 'transaction' ? { type: 'transaction', replies: [DONE, DONE] } : DONE),
+      undefined,
+      { self, byPart: [other], epoch: 1 },
+    );
+    const one = await ofCluster.connect();
+    expect(await one.ask('SET', 'a', '1')).toBe('-MOVED 15495 10.0.0.1:7602\r\n');
+    const transaction = [['MULTI'], ['SET', 'a', '1'], ['SET', 'a', '2'], ['EXEC']];
+    const replies = [];
+    for (const words of transaction) replies.push(await one.ask(...words));
+    expect(replies).toEqual(['+OK\r\n', '+QUEUED\r\n', '+QUEUED\r\n', '*2\r\n+OK\r\n+OK\r\n']);
+
+    expect(await one.ask('SELECT', '0')).toBe('+OK\r\n');
+    expect(await one.ask('SELECT', '1')).toBe('-ERR SELECT is not allowed in cluster mode\r\n');
+    expect(await one.ask('CONFIG', 'GET', 'cluster-enabled')).toContain('yes');
+    await ofCluster.close();
+  });
+});
+
+test('a slow request is told with the address of its client, and the port there', async () => {
+  const realNow = performance.now.bind(performance);
+  let laterMs = 0;
+  const clock = vi.spyOn(performance, 'now').mockImplementation(() => realNow() + laterMs);
+  const slow = await FakeRedisPort.open(() => {
+    laterMs = 2 * SLOW_MS;
+    return Promise.resolve(valueOf('x'));
+  });
+  const one = await slow.connect();
+  await one.ask('GET', 'a');
+  clock.mockRestore();
+  expect(await one.ask('SLOWLOG', 'GET', '1')).toMatch(/\r\n127\.0\.0\.1:\d+\r\n\$0\r\n\r\n$/);
+  await slow.close();
+});
+
+test('CLIENT LIST tells for how long a client has said nothing', async () => {
+  const silent = await port.connect();
+  await silent.ask('PING');
+  const realNow = performance.now.bind(performance);
+  const clock = vi.spyOn(performance, 'now').mockImplementation(() => realNow() + 3_600_000);
+  try {
+    const ids = (await client.ask('CLIENT', 'LIST')).match(/id=\d+ .* idle=\d+/g)?.map((line) => line.split(' '));
+    expect(ids?.map((words) => words.at(-1))).toEqual(['idle=0', 'idle=3600']);
+  } finally {
+    clock.mockRestore();
+  }
+});

@@ -1,0 +1,57 @@
+import { expect, test } from 'vitest';
+import { arg, type Command } from '../../../src/redis/exec/command.js';
+import { COMMANDS } from '../../../src/redis/commands/command-table.js';
+import { ownerOf, ownParts, slotRuns, type SlotOwners } from '../../../src/redis/server/slot-owners.js';
+import { keysAmong } from '../../../src/redis/exec/key-arguments.js';
+import { redirection } from '../../../src/redis/server/redirection.js';
+import { slotOf } from '../../../src/cluster/slots.js';
+
+const [a, b, c] = ['a', 'b', 'c'].map((id, i) => ({ id, host: '10.0.0.1', port: 7601 + i })) as [Owner, Owner, Owner];
+type Owner = SlotOwners['self'];
+const OWNERS: SlotOwners = { self: a, byPart: [a, a, b, c, a, b], epoch: 7 };
+
+const words = (text: string): Buffer[] => text.split(' ').map((word) => Buffer.from(word));
+function commandOf(name: string): Command {
+  const command = COMMANDS.get(name);
+  return command ?? expect.fail(`${name} is a command`);
+}
+const keysOf = (request: string): string[] => {
+  const [name, ...args] = words(request);
+  return keysAmong(commandOf(String(name)), args).map(String);
+};
+
+test('all slots are told once, in order, in runs of one owner', () => {
+  const runs = slotRuns(OWNERS);
+  expect(runs.map(({ owner }) => owner.id).join('')).toBe('abcab');
+  expect(runs[0]?.first).toBe(0);
+  expect(runs.at(-1)?.last).toBe(16_383);
+  runs.slice(1).forEach(({ first }, i) => expect(first).toBe((runs[i]?.last ?? 0) + 1));
+  for (const { first, last, owner } of runs) {
+    expect([ownerOf(OWNERS, first), ownerOf(OWNERS, last)]).toEqual([owner, owner]);
+  }
+  expect(ownParts(OWNERS)).toEqual([0, 1, 4]);
+});
+
+test('keys are found where the command has them', () => {
+  expect(keysOf('get k')).toEqual(['k']);
+  expect(keysOf('set k v EX 5')).toEqual(['k']);
+  expect(keysOf('mset a 1 b 2')).toEqual(['a', 'b']);
+  expect(keysOf('del a b c')).toEqual(['a', 'b', 'c']);
+  expect(keysOf('ping')).toEqual([]);
+});
+
+test('a request for keys of one slot is sent to its owner, any other is served', () => {
+  const redirect = (request: string): string | undefined => {
+    const args = words(request);
+    return redirection(OWNERS, commandOf(String(arg(args, 0))), args.slice(1));
+  };
+  const keys = Array.from({ length: 100 }, (_, i) => `key:${i}`);
+  const [ours = '', theirs = ''] = [a, b].map((owner) =>
+    keys.find((key) => ownerOf(OWNERS, slotOf(Buffer.from(key))) === owner),
+  );
+  expect(redirect(`get ${ours}`)).toBeUndefined();
+  expect(redirect(`get ${theirs}`)).toBe(`MOVED ${slotOf(Buffer.from(theirs))} 10.0.0.1:7602`);
+  expect(redirect(`mget {${theirs}}1 {${theirs}}2`)).toBe(redirect(`get ${theirs}`));
+  expect(redirect(`mget ${theirs} ${ours}`)).toBeUndefined();
+  expect(redirect('dbsize')).toBeUndefined();
+});
