@@ -55,7 +55,16 @@ export class Recovery implements SegmentRebuilder {
     });
     const solver = this.newSolver();
     const reads = new DegradedReads({
-      ...{ self, group: id, replica, questions, solver, scheduler, k, memory, buffers, turns },
+      self,
+      group: id,
+      replica,
+      questions,
+      solver,
+      scheduler,
+      k,
+      memory,
+      buffers,
+      turns,
       onGivenUp: (position: number, segment: Segment) => this.sweep.onGivenUp(position, segment),
       onRebuilt: () => metrics.counter('rebuilds', { result: 'done' }).add(),
       hopeless: (): DcacheError | undefined => troubles.withoutShards(id),
@@ -63,7 +72,17 @@ export class Recovery implements SegmentRebuilder {
       cacheBytes: () => (this.background.isInProgress || this.actsForLearner(led) ? Infinity : REBUILT_BYTES),
     });
     const check = new StripeCheck({
-      ...{ self, group: id, k, replica, codec, questions, solver, rebuilder: reads, buffers, turns, logger },
+      self,
+      group: id,
+      k,
+      replica,
+      codec,
+      questions,
+      solver,
+      rebuilder: reads,
+      buffers,
+      turns,
+      logger,
     });
     this.questions = questions;
     this.reads = reads;
@@ -79,7 +98,10 @@ export class Recovery implements SegmentRebuilder {
     };
     this.background = new BackgroundRebuild({ group: id, k, delayMs, replica, reads, scheduler, logger });
     this.sweep = new LossSweep({
-      ...{ k, replica, reads, logger },
+      k,
+      replica,
+      reads,
+      logger,
       nowMs: () => scheduler.nowMs(),
       primary: (position) => led.primary(position),
       onLost: (segments) => {
@@ -147,7 +169,11 @@ export class Recovery implements SegmentRebuilder {
     const { spec, pool, links, logger, metrics } = this.deps;
     const group = this.group.id;
     return new SegmentSolver({
-      ...{ group, k: spec.k, code: spec.codec, pool, logger },
+      group,
+      k: spec.k,
+      code: spec.codec,
+      pool,
+      logger,
       onWrong: (stripe, givers) => {
         metrics.counter('rebuilds', { result: 'wrong' }).add();
         for (const giver of givers) {

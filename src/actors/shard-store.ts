@@ -111,7 +111,9 @@ export class ShardStore implements DataPlane, DataLinkHandler {
     this.meter = new LoadMeter(deps.processorMs);
     this.compression = new Compression({
       options: deps.compression,
-      ...{ scheduler, logger, metrics: deps.metrics },
+      scheduler,
+      logger,
+      metrics: deps.metrics,
       mostBytes: layout.fragmentAboveBytes,
       view: () => this.currentView,
       stores: () => this.stores,
@@ -478,7 +480,10 @@ export class ShardStore implements DataPlane, DataLinkHandler {
   private newCheckpoints(disk: DiskDeps): Checkpoints {
     const { self, code, scheduler, logger } = this.deps;
     return new Checkpoints({
-      ...{ ...disk, self, m: code.m, logger },
+      ...disk,
+      self,
+      m: code.m,
+      logger,
       scheduler: guardedScheduler(scheduler, (task) => this.guarded(task)),
       place: () => {
         const clusterId = this.currentView?.clusterId;

@@ -14,7 +14,8 @@ import type { NodeId } from '../base/ids.js';
 export const CLUSTER_VERSIONS = [
   { version: 1, release: '0.1.0', switchesOn: 'the forms of the first release' },
   {
-    ...{ version: 2, release: '0.2.0' },
+    version: 2,
+    release: '0.2.0',
     switchesOn:
       'heartbeats as protobuf; the version itself, in the list of nodes; transactions, decimal sums, parts of values, ends as times and conditions on them; users; single places for nodes with room, and places that move; compressed values',
   },

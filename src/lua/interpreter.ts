@@ -27,12 +27,15 @@ export class Interpreter {
     machine.stringMetatable = LuaTable.of({ __index: string });
     machine.stringMetatable.isReadOnly = true;
     const tables = {
-      ...{ string, table: library(machine, TABLE_LIBRARY), bit: library(machine, BIT_LIBRARY) },
+      string,
+      table: library(machine, TABLE_LIBRARY),
+      bit: library(machine, BIT_LIBRARY),
       math: library(machine, mathLibrary(new Random(seed)), MATH_CONSTANTS),
       cjson: jsonLibrary(machine),
       cmsgpack: messagePackLibrary(machine),
       struct: library(machine, STRUCT_LIBRARY),
-      ...{ _G: globals, _VERSION: 'Lua 5.1' },
+      _G: globals,
+      _VERSION: 'Lua 5.1',
     };
     for (const [name, value] of Object.entries({ ...functionsOf(machine, BASE_LIBRARY), ...tables }))
       globals.set(name, value);

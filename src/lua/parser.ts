@@ -12,9 +12,21 @@ import { Tokens } from './tokens.js';
 
 /** How tightly operators bind to the left and to the right; those that bind tighter to the left end first. */
 const BINDING: Readonly<Record<string, readonly [left: number, right: number]>> = {
-  ...{ or: [1, 1], and: [2, 2] },
-  ...{ '<': [3, 3], '>': [3, 3], '<=': [3, 3], '>=': [3, 3], '~=': [3, 3], '==': [3, 3] },
-  ...{ '..': [5, 4], '+': [6, 6], '-': [6, 6], '*': [7, 7], '/': [7, 7], '%': [7, 7], '^': [10, 9] },
+  or: [1, 1],
+  and: [2, 2],
+  '<': [3, 3],
+  '>': [3, 3],
+  '<=': [3, 3],
+  '>=': [3, 3],
+  '~=': [3, 3],
+  '==': [3, 3],
+  '..': [5, 4],
+  '+': [6, 6],
+  '-': [6, 6],
+  '*': [7, 7],
+  '/': [7, 7],
+  '%': [7, 7],
+  '^': [10, 9],
 };
 const UNARY_BINDING = 8;
 const BLOCK_ENDS = new Set(['else', 'elseif', 'end', 'until', '<eof>']);

@@ -215,8 +215,14 @@ export class Match {
 }
 
 const CLASSES: Readonly<Record<string, RegExp>> = {
-  ...{ a: /[A-Za-z]/, d: /\d/, l: /[a-z]/, u: /[A-Z]/, x: /[\dA-Fa-f]/, w: /[\dA-Za-z]/ },
-  ...{ s: /[ \t-\r]/, p: /[!-/:-@[-`{-~]/ },
+  a: /[A-Za-z]/,
+  d: /\d/,
+  l: /[a-z]/,
+  u: /[A-Z]/,
+  x: /[\dA-Fa-f]/,
+  w: /[\dA-Za-z]/,
+  s: /[ \t-\r]/,
+  p: /[!-/:-@[-`{-~]/,
 };
 
 function isOfClass(code: number, name: string): boolean {

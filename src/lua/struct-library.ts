@@ -17,8 +17,20 @@ const MOST_SIZE = 2 ** 31 - 1;
 const MOST_RESULTS = 7_996;
 const WORD_BYTES = 8;
 const SIZES: Readonly<Partial<Record<string, number>>> = {
-  ...{ b: 1, B: 1, h: 2, H: 2, l: 8, L: 8, f: 4, d: 8, x: 1, s: 0 },
-  ...{ ' ': 0, '<': 0, '>': 0, '!': 0 },
+  b: 1,
+  B: 1,
+  h: 2,
+  H: 2,
+  l: 8,
+  L: 8,
+  f: 4,
+  d: 8,
+  x: 1,
+  s: 0,
+  ' ': 0,
+  '<': 0,
+  '>': 0,
+  '!': 0,
 };
 
 interface Option {

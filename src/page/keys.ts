@@ -9,7 +9,11 @@ const PATIENCE_MS = 10_000;
 const LONGEST = 120;
 
 const typed = element('input', {
-  ...{ type: 'search', id: 'key', autocomplete: 'off', autocapitalize: 'off', spellcheck: 'false' },
+  type: 'search',
+  id: 'key',
+  autocomplete: 'off',
+  autocapitalize: 'off',
+  spellcheck: 'false',
 });
 const found = element('div', { 'aria-live': 'polite' });
 const list = element('div');

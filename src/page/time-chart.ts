@@ -80,7 +80,9 @@ export class TimeChart {
         { value: (_, seconds) => (seconds === null ? '–' : clock(seconds)) },
         ...this.labels.map((label, i) => ({
           ...line(i),
-          ...{ label, points: { show: false, filter: alone }, spanGaps: false },
+          label,
+          points: { show: false, filter: alone },
+          spanGaps: false,
           value: (_: unknown, value: number | null) => (value === null ? '–' : present(value)),
         })),
       ],

@@ -149,7 +149,10 @@ export class JournalReplay {
     const partitions = heldPositions(head).map((position) => ({
       position,
       store: new PartitionStore(pool, layout, hash),
-      ...{ appliedIndex: head.logStarts[position] ?? 0, appliedEpoch: 0, header: EMPTY_HEADER, entries: [] },
+      appliedIndex: head.logStarts[position] ?? 0,
+      appliedEpoch: 0,
+      header: EMPTY_HEADER,
+      entries: [],
     }));
     const parity = { shards: [], owed: [] };
     return { ...head, lives: [], partitions, parity, kept: new SegmentCandidates(), damaged: 0 };

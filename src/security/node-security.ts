@@ -139,7 +139,11 @@ export class NodeSecurity {
     context: () => SecureContextOptions,
   ): PortGuard {
     const guard = new TlsPortGuard({
-      ...{ protocols, refusal, onlyNodes, plain, context },
+      protocols,
+      refusal,
+      onlyNodes,
+      plain,
+      context,
       secret: this.secret,
       isNodeCertificate: (certificate) => this.isNodeCertificate(certificate),
       logger: this.logger,

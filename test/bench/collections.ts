@@ -35,15 +35,18 @@ interface Kind {
 
 const KINDS = {
   set: {
-    ...{ adds: 'sadd', element: (number) => [nameOf(number)] },
+    adds: 'sadd',
+    element: (number) => [nameOf(number)],
     commands: (old, added) => [`sadd k ${nameOf(added)}`, `sismember k ${nameOf(old)}`, `srem k ${nameOf(added)}`],
   },
   hash: {
-    ...{ adds: 'hset', element: (number) => [nameOf(number), nameOf(number)] },
+    adds: 'hset',
+    element: (number) => [nameOf(number), nameOf(number)],
     commands: (old, added) => [`hset k ${nameOf(old)} ${nameOf(added)}`],
   },
   list: {
-    ...{ adds: 'rpush', element: (number) => [nameOf(number)] },
+    adds: 'rpush',
+    element: (number) => [nameOf(number)],
     commands: (_, added) => [
       `lpush k ${nameOf(added)}`,
       'rpop k',
@@ -51,7 +54,8 @@ const KINDS = {
     ],
   },
   zset: {
-    ...{ adds: 'zadd', element: (number) => [`${number}`, nameOf(number)] },
+    adds: 'zadd',
+    element: (number) => [`${number}`, nameOf(number)],
     commands: (old, added) => [
       `zadd k ${old}.5 ${nameOf(added)}`,
       `zrank k ${nameOf(added)}`,

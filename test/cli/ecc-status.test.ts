@@ -39,7 +39,12 @@ const node = (number: number, changed: Partial<NodeReport> = {}): NodeReport => 
   freeBytes: 0,
   reserveBytes: 0,
   bytesFor: { live: 4 * KIB, dead: 0, index: KIB, parity: 2 * KIB, tail: KIB, other: 0 },
-  ...{ packedRawBytes: 0, packedStoredBytes: 0, packingMs: 0, answerMs: 0, leastAnswerMs: 0, startCommand: '' },
+  packedRawBytes: 0,
+  packedStoredBytes: 0,
+  packingMs: 0,
+  answerMs: 0,
+  leastAnswerMs: 0,
+  startCommand: '',
   ecc: {
     incarnation: life(number).incarnation,
     mapIndex: 9,

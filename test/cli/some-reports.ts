@@ -16,7 +16,12 @@ export function reportOf(number: number, mode: 'ecc' | 'raft', changed: Partial<
     needed: 2,
     reachable: 3,
     bytesFor: {},
-    ...{ packedRawBytes: 0, packedStoredBytes: 0, packingMs: 0, answerMs: 0, leastAnswerMs: 0, startCommand: '' },
+    packedRawBytes: 0,
+    packedStoredBytes: 0,
+    packingMs: 0,
+    answerMs: 0,
+    leastAnswerMs: 0,
+    startCommand: '',
     supervised: false,
     snapshots: [],
   };

@@ -89,7 +89,10 @@ test('when its node dies a program goes on listening at another, and is told tha
 
 test('what cannot be read is told, and what is not allowed refused', async () => {
   const shop: User = {
-    ...{ name: 'default', role: 'write', passwords: [], needsNoPassword: true },
+    name: 'default',
+    role: 'write',
+    passwords: [],
+    needsNoPassword: true,
     prefixes: [Buffer.from('shop:')],
   };
   const access = new Access();

@@ -48,7 +48,12 @@ async function open(answer = mapAnswers()): Promise<Scene> {
 
 const bytes = (text: string): Uint8Array => new Uint8Array(Buffer.from(text));
 const set = (key: string, value: string, returnOld = false): KvRequest => ({
-  ...{ type: 'set', key: bytes(key), value: bytes(value), lifetime: FOREVER, condition: ALWAYS, returnOld },
+  type: 'set',
+  key: bytes(key),
+  value: bytes(value),
+  lifetime: FOREVER,
+  condition: ALWAYS,
+  returnOld,
 });
 const get = (key: string): KvRequest => ({ type: 'get', key: bytes(key) });
 const ask = (client: NodeClient, request: KvRequest): Promise<KvReply> => client.execute(request, 30_000, undefined);

@@ -60,8 +60,16 @@ test('the opening Append of an epoch that the map has not come to is refused, an
     groupOf(map),
   );
   const opening: Append = {
-    ...{ type: 'append', group: 0, position: 0, epoch: 2, joinIndex: 0, entries: [] },
-    ...{ prevIndex: 0, prevEpoch: 0, commitIndex: 0, askedBytes: 0 },
+    type: 'append',
+    group: 0,
+    position: 0,
+    epoch: 2,
+    joinIndex: 0,
+    entries: [],
+    prevIndex: 0,
+    prevEpoch: 0,
+    commitIndex: 0,
+    askedBytes: 0,
   };
   const statuses = (): unknown[] =>
     effects.splice(0).flatMap((effect) => {

@@ -22,7 +22,12 @@ export function someImage(): GroupImage {
   block.bytes.fill(7);
   const entries = [{ index: 201, epoch: 4, bytes: Uint8Array.of(1, 2, 3) }];
   return {
-    ...{ clusterId: CLUSTER, nodeId: life(1).nodeId, mapIndex: 17, group: 3, place: 1, logStarts: [0, 2 ** 24] },
+    clusterId: CLUSTER,
+    nodeId: life(1).nodeId,
+    mapIndex: 17,
+    group: 3,
+    place: 1,
+    logStarts: [0, 2 ** 24],
     lives: [life(1).incarnation, life(1, 2).incarnation],
     partitions: [{ position: 1, store: partition, appliedIndex: 200, appliedEpoch: 3, header: EMPTY_HEADER, entries }],
     parity: {

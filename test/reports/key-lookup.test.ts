@@ -34,8 +34,14 @@ function set(key: string, value: Uint8Array, lifetime: Extract<WriteRequest, { t
 test('a key is shown with its type, size, time to live and value', async () => {
   set('fruit', bytes('<b>cherry</b>\nripe'), { type: 'ttl', ttlMs: 5_000 });
   expect(await lookup.find(authContext, 'fruit')).toEqual({
-    ...{ key: 'fruit', type: 'string', bytes: 18, ttlMs: 5_000, value: '<b>cherry</b>\nripe' },
-    ...{ fields: [], fieldCount: 0, isWhole: true },
+    key: 'fruit',
+    type: 'string',
+    bytes: 18,
+    ttlMs: 5_000,
+    value: '<b>cherry</b>\nripe',
+    fields: [],
+    fieldCount: 0,
+    isWhole: true,
   });
   expect(await lookup.find(authContext, 'nut')).toMatchObject({ type: 'none' });
 });
@@ -51,8 +57,12 @@ test('bytes that are no text are shown as base64, values and keys alike', async 
   set('binary', Uint8Array.of(0, 255), { type: 'forever' });
   expect(await lookup.find(authContext, 'binary')).toMatchObject({ value: 'base64:AP8=' });
   store.apply({
-    ...{ type: 'set', key: Uint8Array.of(0, 255), value: bytes('x'), lifetime: { type: 'forever' } },
-    ...{ condition: ALWAYS, returnOld: false },
+    type: 'set',
+    key: Uint8Array.of(0, 255),
+    value: bytes('x'),
+    lifetime: { type: 'forever' },
+    condition: ALWAYS,
+    returnOld: false,
   });
   expect(await lookup.find(authContext, 'base64:AP8=')).toMatchObject({ type: 'string', value: 'x' });
 });
@@ -61,7 +71,11 @@ test('a hash is shown with its fields', async () => {
   const fields = [{ name: bytes('colour'), value: bytes('red') }];
   store.apply({ type: 'change-hash', key: bytes('cherry'), change: { type: 'set', fields } });
   expect(await lookup.find(authContext, 'cherry')).toMatchObject({
-    ...{ type: 'hash', fieldCount: 1, ttlMs: null, isWhole: true, fields: [{ name: 'colour', value: 'red' }] },
+    type: 'hash',
+    fieldCount: 1,
+    ttlMs: null,
+    isWhole: true,
+    fields: [{ name: 'colour', value: 'red' }],
   });
 });
 

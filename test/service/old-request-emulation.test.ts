@@ -68,7 +68,8 @@ test('each is answered, and changes the store, as the new one', async () => {
       for (const request of requests) {
         const expected = decide(now, request);
         const answer = await run(askOf(old), request).catch((error: Error) => ({
-          ...{ type: 'rejected', message: error.message },
+          type: 'rejected',
+          message: error.message,
         }));
         if (expected.type === 'rejected') expect(answer).toMatchObject({ type: 'rejected', message: expected.message });
         else expect(told(answer as KvAnswer)).toEqual(told(expected));

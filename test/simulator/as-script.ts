@@ -61,7 +61,10 @@ export function asScript(request: KvRequest, builds: boolean, isLong: boolean): 
   const declared = builds ? Buffer.concat([Buffer.from('{'), key, Buffer.from('}')]) : key;
   return {
     request: {
-      ...{ type: 'transaction', key: declared, unchanged: [], requests: [{ type: 'get', key: declared }] },
+      type: 'transaction',
+      key: declared,
+      unchanged: [],
+      requests: [{ type: 'get', key: declared }],
       script: {
         program: isLong ? asLongProgram(program) : program,
         readsOnly: request.type === 'get',

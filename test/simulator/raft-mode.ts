@@ -78,7 +78,10 @@ class RaftSimPlane implements SimPlane {
     const submit = (requests: ControlRequests, onTaken: () => void): void => parts.submit(requests, onTaken);
     const compression: Compression = new Compression({
       options: world.parameters.compresses ? simCompression(thread, prng.fork()) : undefined,
-      ...{ scheduler: thread, logger: world.logger.child(`${host} compression`), metrics: NULL_METRICS, submit },
+      scheduler: thread,
+      logger: world.logger.child(`${host} compression`),
+      metrics: NULL_METRICS,
+      submit,
       view: () => this.router.currentView,
       stores: () => (store instanceof SegmentKvStore ? [store.segmentStore] : []),
     });

@@ -117,7 +117,9 @@ describe('expiry', () => {
     expect(store.apply({ ...expire, lifetime: FOREVER })).toEqual({ type: 'expire', changed: false, applied: true });
     expect(store.upkeepDueMs).toBe(Infinity);
     expect(store.apply({ ...expire, key: bytes('missing') })).toEqual({
-      ...{ type: 'expire', changed: false, applied: false },
+      type: 'expire',
+      changed: false,
+      applied: false,
     });
   });
 

@@ -276,7 +276,8 @@ export const someReply: fc.Arbitrary<Exclude<KvReply, { type: 'rejected' | 'pinn
   }),
   fc.record({ type: fc.constant('count' as const), keys: count }),
   fc.record({
-    ...{ type: fc.constant('count' as const), keys: count },
+    type: fc.constant('count' as const),
+    keys: count,
     marked: fc.array(count, { minLength: DATABASES - 1, maxLength: DATABASES - 1 }),
   }),
   fc.record({ type: fc.constant('flush' as const), removed: count }),

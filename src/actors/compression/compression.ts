@@ -85,7 +85,9 @@ export class Compression {
     this.maker = new DictionaryMaker({
       isOn: rules.isOn,
       timings: options.timings ?? DICTIONARY_TIMINGS,
-      ...{ scheduler, logger, stores },
+      scheduler,
+      logger,
+      stores,
       random: () => options.random(),
       tryDictionary: (job) => options.tryDictionary(job),
       leads: () => {

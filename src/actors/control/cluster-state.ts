@@ -101,8 +101,11 @@ export class ClusterState {
   private remember(index: number): void {
     const { configuration: confState, members, map, users, dictionaries } = this;
     this.deps.snapshots.onConfiguration({
-      ...{ index, confState },
-      ...{ members: members.snapshot(), map: map.current, users: users.current },
+      index,
+      confState,
+      members: members.snapshot(),
+      map: map.current,
+      users: users.current,
       dictionaries: dictionaries.current,
     });
   }

@@ -343,7 +343,12 @@ export class ControlActor implements PeerHandler {
     const { options, identity, state, snapshots, traffic, prng } = this;
     this.participant = new Participant({
       ...this.deps,
-      ...{ options, identity, state, snapshots, traffic, prng },
+      options,
+      identity,
+      state,
+      snapshots,
+      traffic,
+      prng,
       emit: (event) => this.outbox.emit(event),
       emitLater: (event) => this.outbox.emitLater(event),
       onSoftState: () => {

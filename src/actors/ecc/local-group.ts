@@ -251,7 +251,14 @@ export class LocalGroup implements GroupPort {
     const store = this.replica.state(position)?.store;
     if (store !== undefined) store.onDamaged = (stripe) => this.onDamaged(position, stripe);
     return new PartitionService({
-      ...{ position, primary, lease, scheduler, slices, pieceSizes, logger, clock },
+      position,
+      primary,
+      lease,
+      scheduler,
+      slices,
+      pieceSizes,
+      logger,
+      clock,
       deletesKeysAtomically: () => this.deps.clusterVersion() >= FLUSH_CLUSTER_VERSION,
       knowsCollections: () => this.deps.clusterVersion() >= COLLECTIONS_CLUSTER_VERSION,
       repacking: this.deps.newRepacking(),
@@ -282,7 +289,9 @@ export class LocalGroup implements GroupPort {
     const { id, services } = this;
     const { spec, nearRules: rules, scheduler, lease } = this.deps;
     const holds = new NearHolds({
-      ...{ partition: id * spec.k + position, rules, scheduler },
+      partition: id * spec.k + position,
+      rules,
+      scheduler,
       tagOf: (key) => {
         const service = services[position];
         assert(service !== undefined, 'keys are decided where they are led');

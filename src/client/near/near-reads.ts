@@ -35,7 +35,9 @@ export class NearReads<V> {
     const { connections } = requester;
     this.deps = deps;
     this.cache = new NearCache({
-      ...{ maxBytes, dialer, clusterId: () => connections.clusterId },
+      maxBytes,
+      dialer,
+      clusterId: () => connections.clusterId,
       primaryOf: (key) => connections.primaryOf(key),
     });
   }

@@ -132,7 +132,10 @@ export function readReply(wire: WireReply | undefined): WholeReply {
     }
     case 'scan': {
       const entries = wire.value.entries.map(({ key, value, version, ttlMs, isHash, collection }) => ({
-        ...{ key, value, version, ttlMs: ttlMs === 0 ? null : ttlMs },
+        key,
+        value,
+        version,
+        ttlMs: ttlMs === 0 ? null : ttlMs,
         ...(isHash === true ? { isHash, ...ofCollection(collection) } : {}),
       }));
       return { type: 'scan', entries, cursor: wire.value.cursor };

@@ -36,7 +36,8 @@ export function readRequest(wire: WireRequest | undefined): KvRequest {
       const { key, range, notesMiss, hash } = wire.value;
       if ((range ?? hash) === undefined && notesMiss !== true) return { type: 'get', key };
       return {
-        ...{ type: 'get', key },
+        type: 'get',
+        key,
         ...(range === undefined ? {} : { range }),
         ...(notesMiss === true ? { notesMiss } : {}),
         ...(hash === undefined ? {} : { hash: readWhole(hash, decodeFieldQuery) }),
@@ -107,7 +108,9 @@ function readSet(wire: SetRequest): KvRequest {
 
 function readExpire({ key, conditions, returnValue, ...times }: ExpireRequest): KvRequest {
   return {
-    ...{ type: 'expire', key, lifetime: readLifetime({ ...times, keepTtl: false }) },
+    type: 'expire',
+    key,
+    lifetime: readLifetime({ ...times, keepTtl: false }),
     ...(conditions.length > 0 ? { conditions: conditions.map(readLifetimeCondition) } : {}),
     ...(returnValue === true ? { returnValue } : {}),
   };

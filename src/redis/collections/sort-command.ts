@@ -191,19 +191,20 @@ function sortOnly(args: readonly Buffer[]): CommandHandler {
 
 export const SORT_COMMANDS: readonly Command[] = [
   sorting({
-    ...{
-      name: 'sort',
-      flags: ['write', 'denyoom', 'movablekeys'],
-      since: '1.0.0',
-      usage: `${USAGE} [STORE destination]`,
-    },
+    name: 'sort',
+    flags: ['write', 'denyoom', 'movablekeys'],
+    since: '1.0.0',
+    usage: `${USAGE} [STORE destination]`,
     summary:
       'The elements of a list, a set or a sorted set in the order of their numbers, or of their texts. With patterns, others may change something in between',
     findKeys: targetKeyIndex,
   }),
   sorting(
     {
-      ...{ name: 'sort_ro', flags: ['readonly'], since: '7.0.0', usage: USAGE },
+      name: 'sort_ro',
+      flags: ['readonly'],
+      since: '7.0.0',
+      usage: USAGE,
       summary: 'SORT without STORE',
     },
     sortOnly,

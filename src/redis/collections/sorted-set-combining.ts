@@ -174,13 +174,22 @@ function pairOf(form: Form, told: string, since: string): readonly HandlerRow[] 
   const options = form.hasWeights ? ` ${OPTIONS}` : '';
   return [
     {
-      ...{ name: form.name, arity: -3, flags: READ, keys: NO_KEYS, since: '6.2.0', findKeys: keysBehind(0) },
+      name: form.name,
+      arity: -3,
+      flags: READ,
+      keys: NO_KEYS,
+      since: '6.2.0',
+      findKeys: keysBehind(0),
       usage: `${KEYS}${options} [WITHSCORES]`,
       summary: told,
       handler: telling(form),
     },
     {
-      ...{ name: `${form.name}store`, arity: -4, flags: WRITE, keys: ONE_KEY, since },
+      name: `${form.name}store`,
+      arity: -4,
+      flags: WRITE,
+      keys: ONE_KEY,
+      since,
       usage: `destination ${KEYS}${options}`,
       summary: `Stores what ${form.name.toUpperCase()} gives, and tells how many that are`,
       findKeys: keysBehind(1),
@@ -202,7 +211,11 @@ const ROWS: readonly HandlerRow[] = [
     '6.2.0',
   ),
   {
-    ...{ name: 'zintercard', arity: -3, flags: READ, keys: NO_KEYS, since: '7.0.0' },
+    name: 'zintercard',
+    arity: -3,
+    flags: READ,
+    keys: NO_KEYS,
+    since: '7.0.0',
     usage: `${KEYS} [LIMIT limit]`,
     summary: 'How many members ZINTER would give',
     findKeys: keysBehind(0),

@@ -215,7 +215,11 @@ const length = (args: readonly Buffer[]): Plan =>
 
 const ROWS: readonly CommandRow[] = [
   {
-    ...{ name: 'xlen', arity: 2, flags: ['readonly', 'fast'], since: '5.0.0', usage: 'key' },
+    name: 'xlen',
+    arity: 2,
+    flags: ['readonly', 'fast'],
+    since: '5.0.0',
+    usage: 'key',
     summary: 'How many entries a stream has',
     plan: length,
   },
@@ -233,23 +237,37 @@ const XDEL: HandlerRow = {
 
 const COURSES: readonly HandlerRow[] = [
   {
-    ...{ name: 'xadd', arity: -5, flags: WRITE, since: '5.0.0' },
+    name: 'xadd',
+    arity: -5,
+    flags: WRITE,
+    since: '5.0.0',
     usage: 'key [NOMKSTREAM] [<MAXLEN | MINID> [= | ~] threshold [LIMIT count]] <* | id> field value [field value ...]',
     summary: 'Adds an entry to a stream and tells its name',
     handler: add,
   },
   {
-    ...{ name: 'xrange', arity: -4, flags: READ, since: '5.0.0', usage: 'key start end [COUNT count]' },
+    name: 'xrange',
+    arity: -4,
+    flags: READ,
+    since: '5.0.0',
+    usage: 'key start end [COUNT count]',
     summary: 'Entries from one name to another',
     handler: ranging(false),
   },
   {
-    ...{ name: 'xrevrange', arity: -4, flags: READ, since: '5.0.0', usage: 'key end start [COUNT count]' },
+    name: 'xrevrange',
+    arity: -4,
+    flags: READ,
+    since: '5.0.0',
+    usage: 'key end start [COUNT count]',
     summary: 'The same, the last one first',
     handler: ranging(true),
   },
   {
-    ...{ name: 'xsetid', arity: -3, flags: WRITE, since: '5.0.0' },
+    name: 'xsetid',
+    arity: -3,
+    flags: WRITE,
+    since: '5.0.0',
     usage: 'key last-id [ENTRIESADDED entries-added] [MAXDELETEDID max-deleted-id]',
     summary: 'Sets the name behind which new ones come',
     handler: setLastId,
@@ -266,7 +284,10 @@ export const STREAM_COMMANDS: readonly Command[] = [
   removingCommand(
     'stream',
     {
-      ...{ name: 'xtrim', arity: -4, flags: ['write'], since: '5.0.0' },
+      name: 'xtrim',
+      arity: -4,
+      flags: ['write'],
+      since: '5.0.0',
       usage: 'key <MAXLEN | MINID> [= | ~] threshold [LIMIT count]',
       summary: 'Removes the oldest entries',
       handler: trim,

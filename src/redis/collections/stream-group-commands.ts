@@ -102,7 +102,12 @@ function claimOptionsIn(args: readonly Buffer[], nowMs: number): ClaimOptions {
   const first = args.findIndex(isOption);
   const ids = args.slice(0, first < 0 ? undefined : first).map((id) => readId(id));
   let options: ClaimOptions = {
-    ...{ ids, deliveredMs: nowMs, deliveries: undefined, isForced: false, isShort: false, lastId: 0n },
+    ids,
+    deliveredMs: nowMs,
+    deliveries: undefined,
+    isForced: false,
+    isShort: false,
+    lastId: 0n,
   };
   for (let i = first < 0 ? args.length : first; i < args.length; i++) {
     const option = word(args, i);
@@ -306,13 +311,19 @@ const XACK: HandlerRow = {
 
 const COURSES: readonly HandlerRow[] = [
   {
-    ...{ name: 'xpending', arity: -3, flags: ['readonly'], since: '5.0.0' },
+    name: 'xpending',
+    arity: -3,
+    flags: ['readonly'],
+    since: '5.0.0',
     usage: 'key group [[IDLE min-idle-time] start end count [consumer]]',
     summary: 'Entries that were handed to consumers and are not acknowledged',
     handler: pending,
   },
   {
-    ...{ name: 'xclaim', arity: -6, flags: WRITE, since: '5.0.0' },
+    name: 'xclaim',
+    arity: -6,
+    flags: WRITE,
+    since: '5.0.0',
     usage:
       'key group consumer min-idle-time id [id ...] [IDLE ms] [TIME unix-time-milliseconds] [RETRYCOUNT count] [FORCE] [JUSTID] [LASTID id]',
     summary: 'Hands pending entries to another consumer',
@@ -320,7 +331,10 @@ const COURSES: readonly HandlerRow[] = [
     handler: claim,
   },
   {
-    ...{ name: 'xautoclaim', arity: -6, flags: WRITE, since: '6.2.0' },
+    name: 'xautoclaim',
+    arity: -6,
+    flags: WRITE,
+    since: '6.2.0',
     usage: 'key group consumer min-idle-time start [COUNT count] [JUSTID]',
     summary: 'The same for those that have been pending for so long, from a name on',
     delivers: 'upToCount',

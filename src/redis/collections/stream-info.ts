@@ -78,7 +78,9 @@ function* describeFully(stream: Stream, count: number): Steps<Reply> {
       const own = yield* group.findPending({ count, consumer });
       consumers.push(
         map({
-          ...{ name: consumer.name, 'seen-time': consumer.seenMs, 'active-time': consumer.activeMs || -1 },
+          name: consumer.name,
+          'seen-time': consumer.seenMs,
+          'active-time': consumer.activeMs || -1,
           'pel-count': consumer.pending,
           pending: own.map(({ id, deliveredMs, deliveries }) => [idText(id), deliveredMs, deliveries]),
         }),
@@ -86,8 +88,11 @@ function* describeFully(stream: Stream, count: number): Steps<Reply> {
     }
     groups.push(
       map({
-        ...{ name, 'last-delivered-id': idText(group.lastId), 'entries-read': group.entriesRead ?? null },
-        ...{ lag: yield* lagOf(stream, group), 'pel-count': group.pendingCount },
+        name,
+        'last-delivered-id': idText(group.lastId),
+        'entries-read': group.entriesRead ?? null,
+        lag: yield* lagOf(stream, group),
+        'pel-count': group.pendingCount,
         pending: pending.map(({ id, consumer, deliveredMs, deliveries }) => {
           return [idText(id), consumer.name, deliveredMs, deliveries];
         }),
@@ -130,7 +135,11 @@ function* look(args: readonly Buffer[]): CommandHandler {
 }
 
 export const XINFO_COMMAND: Command = handlerCommand('stream', {
-  ...{ name: 'xinfo', arity: -2, flags: ['readonly'], keys: [2, 2, 1], since: '5.0.0' },
+  name: 'xinfo',
+  arity: -2,
+  flags: ['readonly'],
+  keys: [2, 2, 1],
+  since: '5.0.0',
   usage: 'STREAM key [FULL [COUNT count]] | GROUPS key | CONSUMERS key group',
   summary: 'Tells of a stream, its groups and their consumers',
   handler: look,

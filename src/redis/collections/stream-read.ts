@@ -294,14 +294,20 @@ function readCommand(row: HandlerRow): Command {
 
 export const READ_COMMANDS: readonly Command[] = [
   readCommand({
-    ...{ name: 'xread', arity: -4, flags: ['readonly', 'blocking', 'movablekeys'], since: '5.0.0' },
+    name: 'xread',
+    arity: -4,
+    flags: ['readonly', 'blocking', 'movablekeys'],
+    since: '5.0.0',
     usage: '[COUNT count] [BLOCK milliseconds] STREAMS key [key ...] id [id ...]',
     summary:
       'What streams have behind the entries with those names; $: behind the last one; +: the last one. BLOCK waits for it',
     handler: read,
   }),
   readCommand({
-    ...{ name: 'xreadgroup', arity: -7, flags: ['write', 'blocking', 'movablekeys'], since: '5.0.0' },
+    name: 'xreadgroup',
+    arity: -7,
+    flags: ['write', 'blocking', 'movablekeys'],
+    since: '5.0.0',
     usage: 'GROUP group consumer [COUNT count] [BLOCK milliseconds] [NOACK] STREAMS key [key ...] id [id ...]',
     summary: 'Hands a consumer of a group what none of them has got (>), or once more what is pending for him',
     handler: readOfGroup,

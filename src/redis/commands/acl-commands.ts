@@ -90,7 +90,12 @@ function acl(table: ReadonlyMap<string, Command>, client: RedisClient, args: rea
 export function aclCommands(table: ReadonlyMap<string, Command>): readonly Command[] {
   return [
     {
-      ...{ name: 'acl', arity: -2, flags: ['loading', 'stale'], keys: NO_KEYS, group: 'server', since: '6.0.0' },
+      name: 'acl',
+      arity: -2,
+      flags: ['loading', 'stale'],
+      keys: NO_KEYS,
+      group: 'server',
+      since: '6.0.0',
       usage: 'WHOAMI | USERS | LIST | GETUSER username | CAT [category]',
       summary: 'Users and what they may do. They are changed by `dcache user`',
       run: (client, args) => acl(table, client, args),

@@ -183,8 +183,12 @@ function run(client: RedisClient, args: readonly Buffer[]): Reply | Promise<Repl
 }
 
 export const CLIENT_COMMAND: Command = {
-  ...{ name: 'client', arity: -2, flags: ['fast', 'loading', 'stale'], since: '2.4.0' },
-  ...{ keys: NO_KEYS, group: 'connection' },
+  name: 'client',
+  arity: -2,
+  flags: ['fast', 'loading', 'stale'],
+  since: '2.4.0',
+  keys: NO_KEYS,
+  group: 'connection',
   usage:
     'SETNAME name | GETNAME | SETINFO (LIB-NAME name | LIB-VER version) | ID | INFO | LIST [TYPE type | ID id [id ...]] | KILL (address | filter value [filter value ...]) | NO-EVICT (ON | OFF) | NO-TOUCH (ON | OFF) | REPLY (ON | OFF | SKIP) | TRACKING (ON | OFF) [REDIRECT id] [BCAST | OPTIN | OPTOUT] [PREFIX prefix ...] [NOLOOP] | CACHING (YES | NO) | TRACKINGINFO | GETREDIR | UNBLOCK id [TIMEOUT | ERROR]',
   summary: 'Tells of the connections to this node, names this one, and ends others',

@@ -116,7 +116,12 @@ function cluster(client: RedisClient, args: readonly Buffer[]): Reply | Promise<
 
 export const CLUSTER_COMMANDS: readonly Command[] = [
   {
-    ...{ name: 'cluster', arity: -2, flags: ['loading', 'stale'], keys: NO_KEYS, group: 'cluster', since: '3.0.0' },
+    name: 'cluster',
+    arity: -2,
+    flags: ['loading', 'stale'],
+    keys: NO_KEYS,
+    group: 'cluster',
+    since: '3.0.0',
     usage: 'SLOTS | SHARDS | NODES | INFO | MYID | KEYSLOT key | COUNTKEYSINSLOT slot',
     summary: 'Who owns which slots; only at the port for cluster clients',
     run: cluster,

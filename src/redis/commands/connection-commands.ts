@@ -94,19 +94,31 @@ type Row = Omit<Command, 'group' | 'keys'>;
 
 const ROWS: readonly Row[] = [
   {
-    ...{ name: 'hello', arity: -1, flags: BEFORE_AUTH, since: '6.0.0', isBarrier: true },
+    name: 'hello',
+    arity: -1,
+    flags: BEFORE_AUTH,
+    since: '6.0.0',
+    isBarrier: true,
     usage: '[protover [AUTH username password] [SETNAME clientname]]',
     summary: 'Chooses the version of the protocol, 2 or 3, and tells who answers',
     run: hello,
   },
   {
-    ...{ name: 'auth', arity: -2, flags: BEFORE_AUTH, since: '1.0.0', isBarrier: true },
+    name: 'auth',
+    arity: -2,
+    flags: BEFORE_AUTH,
+    since: '1.0.0',
+    isBarrier: true,
     usage: '[username] password',
     summary: 'Says who asks. Where there are no users, `default` is let in with any password',
     run: auth,
   },
   {
-    ...{ name: 'ping', arity: -1, flags: FLAGS, since: '1.0.0', usage: '[message]' },
+    name: 'ping',
+    arity: -1,
+    flags: FLAGS,
+    since: '1.0.0',
+    usage: '[message]',
     summary: 'PONG, or the message',
     run: (client, args) => {
       if (args.length > 1) throw new CommandError("ERR wrong number of arguments for 'ping' command");
@@ -115,19 +127,31 @@ const ROWS: readonly Row[] = [
     },
   },
   {
-    ...{ name: 'echo', arity: 2, flags: FLAGS, since: '1.0.0', usage: 'message' },
+    name: 'echo',
+    arity: 2,
+    flags: FLAGS,
+    since: '1.0.0',
+    usage: 'message',
     summary: 'The message',
     run: (_, args) => arg(args, 0),
   },
   {
-    ...{ name: 'select', arity: 2, flags: FLAGS, since: '1.0.0', usage: 'index' },
+    name: 'select',
+    arity: 2,
+    flags: FLAGS,
+    since: '1.0.0',
+    usage: 'index',
     summary:
       'Chooses a database, 0 to 15, for what follows on the connection; in ecc mode keys of 8 to 15 are together',
     isBarrier: true,
     run: select,
   },
   {
-    ...{ name: 'quit', arity: -1, flags: BEFORE_AUTH, since: '1.0.0', usage: '' },
+    name: 'quit',
+    arity: -1,
+    flags: BEFORE_AUTH,
+    since: '1.0.0',
+    usage: '',
     summary: 'Closes the connection after an answer',
     run: (client) => {
       client.isLeaving = true;
@@ -135,7 +159,11 @@ const ROWS: readonly Row[] = [
     },
   },
   {
-    ...{ name: 'reset', arity: 1, flags: BEFORE_AUTH, since: '6.2.0', usage: '' },
+    name: 'reset',
+    arity: 1,
+    flags: BEFORE_AUTH,
+    since: '6.2.0',
+    usage: '',
     summary: 'Forgets the name, the protocol, the database and the transaction of the connection',
     run: (client) => {
       client.reset();
@@ -143,17 +171,29 @@ const ROWS: readonly Row[] = [
     },
   },
   {
-    ...{ name: 'readonly', arity: 1, flags: FLAGS, since: '3.0.0', usage: '' },
+    name: 'readonly',
+    arity: 1,
+    flags: FLAGS,
+    since: '3.0.0',
+    usage: '',
     summary: 'Changes nothing: reads are linearizable at every node',
     run: () => OK,
   },
   {
-    ...{ name: 'readwrite', arity: 1, flags: FLAGS, since: '3.0.0', usage: '' },
+    name: 'readwrite',
+    arity: 1,
+    flags: FLAGS,
+    since: '3.0.0',
+    usage: '',
     summary: 'Changes nothing',
     run: () => OK,
   },
   {
-    ...{ name: 'asking', arity: 1, flags: FLAGS, since: '3.0.0', usage: '' },
+    name: 'asking',
+    arity: 1,
+    flags: FLAGS,
+    since: '3.0.0',
+    usage: '',
     summary: 'Changes nothing',
     run: () => OK,
   },

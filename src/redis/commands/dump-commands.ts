@@ -160,13 +160,20 @@ function keyExists(): never {
 
 const ROWS: readonly CommandRow[] = [
   {
-    ...{ name: 'dump', arity: 2, flags: ['readonly'], since: '2.6.0', usage: 'key' },
+    name: 'dump',
+    arity: 2,
+    flags: ['readonly'],
+    since: '2.6.0',
+    usage: 'key',
     summary: "The value in the form of Redis' files, for RESTORE",
     plan: dump,
     run: dumpInPlace,
   },
   {
-    ...{ name: 'restore', arity: -4, flags: ['write', 'denyoom'], since: '2.6.0' },
+    name: 'restore',
+    arity: -4,
+    flags: ['write', 'denyoom'],
+    since: '2.6.0',
     usage: 'key ttl serialized-value [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]',
     summary: 'Sets a key to what DUMP has given, of this server or another',
     plan: restore,

@@ -41,13 +41,23 @@ function slowlog({ node, authContext }: RedisClient, args: readonly Buffer[]): R
 
 export const MONITORING_COMMANDS: readonly Command[] = [
   {
-    ...{ name: 'slowlog', arity: -2, flags: ['loading', 'stale'], keys: NO_KEYS, group: 'server', since: '2.2.12' },
+    name: 'slowlog',
+    arity: -2,
+    flags: ['loading', 'stale'],
+    keys: NO_KEYS,
+    group: 'server',
+    since: '2.2.12',
     usage: 'GET [count] | LEN | RESET',
     summary: 'Requests to this node that took 10 ms or longer, the newest first: what they did, and their first key',
     run: slowlog,
   },
   {
-    ...{ name: 'memory', arity: -2, flags: ['readonly'], keys: [2, 2, 1], group: 'server', since: '4.0.0' },
+    name: 'memory',
+    arity: -2,
+    flags: ['readonly'],
+    keys: [2, 2, 1],
+    group: 'server',
+    since: '4.0.0',
     usage: 'USAGE key [SAMPLES count]',
     summary: 'Bytes that a key and its value take at one node, without compression; parity and the index come to that',
     plan: (args) => {

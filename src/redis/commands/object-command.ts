@@ -99,7 +99,11 @@ function run({ requests, protocol }: RedisClient, args: readonly Buffer[]): Prom
 }
 
 export const OBJECT_COMMAND: Command = toCommand('generic', {
-  ...{ name: 'object', arity: -2, flags: ['readonly'], keys: [2, 2, 1], since: '2.2.3' },
+  name: 'object',
+  arity: -2,
+  flags: ['readonly'],
+  keys: [2, 2, 1],
+  since: '2.2.3',
   usage: 'ENCODING key | FREQ key | IDLETIME key | REFCOUNT key',
   summary: 'How Redis would keep the value. When and how often a key was used is not told: IDLETIME is 0, FREQ refused',
   run,

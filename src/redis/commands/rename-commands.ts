@@ -41,7 +41,10 @@ type Outcome = 'done' | 'occupied' | 'missing';
 
 function rename(replaces: boolean) {
   return (args: readonly Buffer[]): Transfer => ({
-    ...{ from: arg(args, 0), to: arg(args, 1), moves: true, replaces },
+    from: arg(args, 0),
+    to: arg(args, 1),
+    moves: true,
+    replaces,
     toReply(outcome) {
       if (outcome === 'missing') throw new CommandError('ERR no such key');
       return replaces ? OK : outcome === 'done' ? 1 : 0;
@@ -60,7 +63,7 @@ function move(args: readonly Buffer[]): Transfer {
   const from = arg(args, 0);
   const to = moved(from, databaseNumber(arg(args, 1)));
   if (from.equals(to)) throw new CommandError(SAME);
-  return { ...{ from, to, moves: true, replaces: false }, toReply: (outcome) => (outcome === 'done' ? 1 : 0) };
+  return { from, to, moves: true, replaces: false, toReply: (outcome) => (outcome === 'done' ? 1 : 0) };
 }
 
 function copy(args: readonly Buffer[]): Transfer {
@@ -76,7 +79,7 @@ function copy(args: readonly Buffer[]): Transfer {
   const from = arg(args, 0);
   const to = database === undefined ? arg(args, 1) : moved(arg(args, 1), database);
   if (from.equals(to)) throw new CommandError(SAME);
-  return { ...{ from, to, moves: false, replaces }, toReply: (outcome) => (outcome === 'done' ? 1 : 0) };
+  return { from, to, moves: false, replaces, toReply: (outcome) => (outcome === 'done' ? 1 : 0) };
 }
 
 /** Where the keys are at hand. */
@@ -227,24 +230,39 @@ type Row = Omit<CommandRow, 'run' | 'plan' | 'handler'> & {
 
 const ROWS: readonly Row[] = [
   {
-    ...{ name: 'rename', arity: 3, flags: ['write'], since: '1.0.0', usage: 'key newkey' },
+    name: 'rename',
+    arity: 3,
+    flags: ['write'],
+    since: '1.0.0',
+    usage: 'key newkey',
     summary:
       'Gives a value another key, whatever that has had: in one step for keys of one slot, but for strings above 1 MiB',
     transfer: rename(true),
   },
   {
-    ...{ name: 'renamenx', arity: 3, flags: ['write', 'fast'], since: '1.0.0', usage: 'key newkey' },
+    name: 'renamenx',
+    arity: 3,
+    flags: ['write', 'fast'],
+    since: '1.0.0',
+    usage: 'key newkey',
     summary: 'The same if the other key does not exist',
     transfer: rename(false),
   },
   {
-    ...{ name: 'copy', arity: -3, flags: ['write', 'denyoom'], since: '6.2.0' },
+    name: 'copy',
+    arity: -3,
+    flags: ['write', 'denyoom'],
+    since: '6.2.0',
     usage: 'source destination [DB destination-db] [REPLACE]',
     summary: 'Copies a value and its time to live to another key',
     transfer: copy,
   },
   {
-    ...{ name: 'move', arity: 3, flags: ['write', 'fast'], since: '1.0.0', usage: 'key db' },
+    name: 'move',
+    arity: 3,
+    flags: ['write', 'fast'],
+    since: '1.0.0',
+    usage: 'key db',
     summary: 'Moves a key to another database, unless that has one of this name: among 0 to 7 in one step',
     keys: ONE_KEY,
     transfer: move,

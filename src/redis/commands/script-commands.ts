@@ -317,22 +317,34 @@ const USAGE = 'numkeys [key [key ...]] [arg [arg ...]]';
 
 const EVALS: readonly Omit<Command, 'group' | 'keys' | 'arity'>[] = [
   {
-    ...{ name: 'eval', flags: FLAGS, since: '2.6.0', usage: `script ${USAGE}` },
+    name: 'eval',
+    flags: FLAGS,
+    since: '2.6.0',
+    usage: `script ${USAGE}`,
     summary: 'Runs a script in Lua, all at once, for keys of one slot: those that it names, and others that it builds',
     run: evaluate(false),
   },
   {
-    ...{ name: 'evalsha', flags: FLAGS, since: '2.6.0', usage: `sha1 ${USAGE}` },
+    name: 'evalsha',
+    flags: FLAGS,
+    since: '2.6.0',
+    usage: `sha1 ${USAGE}`,
     summary: 'The same for a script that is known, by its SHA-1',
     run: evaluateKnown(false),
   },
   {
-    ...{ name: 'eval_ro', flags: READS, since: '7.0.0', usage: `script ${USAGE}` },
+    name: 'eval_ro',
+    flags: READS,
+    since: '7.0.0',
+    usage: `script ${USAGE}`,
     summary: 'As EVAL, for a script that only reads',
     run: evaluate(true),
   },
   {
-    ...{ name: 'evalsha_ro', flags: READS, since: '7.0.0', usage: `sha1 ${USAGE}` },
+    name: 'evalsha_ro',
+    flags: READS,
+    since: '7.0.0',
+    usage: `sha1 ${USAGE}`,
     summary: 'As EVALSHA, for a script that only reads',
     run: evaluateKnown(true),
   },
@@ -341,7 +353,12 @@ const EVALS: readonly Omit<Command, 'group' | 'keys' | 'arity'>[] = [
 export const SCRIPT_COMMANDS: readonly Command[] = [
   ...EVALS.map((row) => ({ ...row, arity: -3, keys: NO_KEYS, group: 'scripting', findKeys: placesOfKeys }) as const),
   {
-    ...{ name: 'script', arity: -2, flags: ['noscript', 'stale'], keys: NO_KEYS, group: 'scripting', since: '2.6.0' },
+    name: 'script',
+    arity: -2,
+    flags: ['noscript', 'stale'],
+    keys: NO_KEYS,
+    group: 'scripting',
+    since: '2.6.0',
     usage: 'LOAD script | EXISTS sha1 [sha1 ...] | FLUSH [ASYNC | SYNC] | KILL',
     summary: 'Makes scripts known for EVALSHA, and forgets them',
     run: script,

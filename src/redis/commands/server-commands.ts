@@ -123,7 +123,10 @@ function serverCommand(row: Row): Command {
 export function introspectionCommands(table: ReadonlyMap<string, Command>, sections: Sections): readonly Command[] {
   const rows: readonly Row[] = [
     {
-      ...{ name: 'info', arity: -1, since: '1.0.0', usage: '[section [section ...]]' },
+      name: 'info',
+      arity: -1,
+      since: '1.0.0',
+      usage: '[section [section ...]]',
       summary:
         'What this node is and does, in the words of Redis. Keys that expire are not counted: `expires` is always 0',
       run: async (client, args) => ({
@@ -136,7 +139,9 @@ export function introspectionCommands(table: ReadonlyMap<string, Command>, secti
       }),
     },
     {
-      ...{ name: 'command', arity: -1, since: '2.8.13' },
+      name: 'command',
+      arity: -1,
+      since: '2.8.13',
       usage:
         '[INFO [name ...] | DOCS [name ...] | COUNT | LIST [FILTERBY (MODULE name | ACLCAT category | PATTERN pattern)] | GETKEYS name [argument ...]]',
       summary: 'This table',
@@ -150,19 +155,20 @@ export function introspectionCommands(table: ReadonlyMap<string, Command>, secti
 export function serverCommands(table: ReadonlyMap<string, Command>): readonly Command[] {
   const rows: readonly Row[] = [
     {
-      ...{
-        name: 'config',
-        arity: -2,
-        since: '2.0.0',
-        usage: 'GET pattern [pattern ...] | SET name value [name value ...] | RESETSTAT',
-      },
+      name: 'config',
+      arity: -2,
+      since: '2.0.0',
+      usage: 'GET pattern [pattern ...] | SET name value [name value ...] | RESETSTAT',
       summary:
         'Settings that clients ask for; they are changed where the node is started, but for `notify-keyspace-events`. Those for packing, like `hash-max-listpack-entries`, are taken and have no effect. RESETSTAT has INFO count anew',
       isBarrier: true,
       run: config,
     },
     {
-      ...{ name: 'time', arity: 1, since: '2.6.0', usage: '' },
+      name: 'time',
+      arity: 1,
+      since: '2.6.0',
+      usage: '',
       summary: "Seconds since 1970 and microseconds, by the node's clock",
       run: () => {
         const nowMs = Date.now();
@@ -170,7 +176,10 @@ export function serverCommands(table: ReadonlyMap<string, Command>): readonly Co
       },
     },
     {
-      ...{ name: 'function', arity: -2, since: '7.0.0', usage: 'FLUSH [ASYNC | SYNC]' },
+      name: 'function',
+      arity: -2,
+      since: '7.0.0',
+      usage: 'FLUSH [ASYNC | SYNC]',
       summary: 'There are no functions: FLUSH has nothing to do, the rest is refused',
       run: (_, args) => {
         if (word(args, 0) === 'flush') return OK;

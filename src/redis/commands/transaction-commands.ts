@@ -279,12 +279,24 @@ async function watch(client: RedisClient, keys: readonly Buffer[]): Promise<Repl
 
 export const TRANSACTION_COMMANDS: readonly Command[] = [
   {
-    ...{ name: 'multi', arity: 1, flags: FLAGS, keys: NO_KEYS, group: 'transactions', since: '1.2.0', usage: '' },
+    name: 'multi',
+    arity: 1,
+    flags: FLAGS,
+    keys: NO_KEYS,
+    group: 'transactions',
+    since: '1.2.0',
+    usage: '',
     summary: 'Keeps the commands that follow until EXEC',
     run: begin,
   },
   {
-    ...{ name: 'exec', arity: 1, flags: [], keys: NO_KEYS, group: 'transactions', since: '1.2.0', usage: '' },
+    name: 'exec',
+    arity: 1,
+    flags: [],
+    keys: NO_KEYS,
+    group: 'transactions',
+    since: '1.2.0',
+    usage: '',
     summary:
       'Carries them out: all at once for keys of one slot, in raft mode for all keys; else in order, and others may see the middle',
     isBarrier: true,
@@ -298,7 +310,13 @@ export const TRANSACTION_COMMANDS: readonly Command[] = [
     },
   },
   {
-    ...{ name: 'discard', arity: 1, flags: FLAGS, keys: NO_KEYS, group: 'transactions', since: '2.0.0', usage: '' },
+    name: 'discard',
+    arity: 1,
+    flags: FLAGS,
+    keys: NO_KEYS,
+    group: 'transactions',
+    since: '2.0.0',
+    usage: '',
     summary: 'Forgets them',
     run: (client) => {
       end(client, 'DISCARD');
@@ -306,7 +324,12 @@ export const TRANSACTION_COMMANDS: readonly Command[] = [
     },
   },
   {
-    ...{ name: 'watch', arity: -2, flags: FLAGS, keys: ALL_KEYS, group: 'transactions', since: '2.2.0' },
+    name: 'watch',
+    arity: -2,
+    flags: FLAGS,
+    keys: ALL_KEYS,
+    group: 'transactions',
+    since: '2.2.0',
     usage: 'key [key ...]',
     summary: 'Lets EXEC do nothing if one of the keys changes before it, its time to live included',
     // What is read behind it has to be what is watched, or newer.
@@ -314,7 +337,13 @@ export const TRANSACTION_COMMANDS: readonly Command[] = [
     run: watch,
   },
   {
-    ...{ name: 'unwatch', arity: 1, flags: FLAGS, keys: NO_KEYS, group: 'transactions', since: '2.2.0', usage: '' },
+    name: 'unwatch',
+    arity: 1,
+    flags: FLAGS,
+    keys: NO_KEYS,
+    group: 'transactions',
+    since: '2.2.0',
+    usage: '',
     summary: 'Forgets what is watched',
     run: (client) => {
       client.watched = [];

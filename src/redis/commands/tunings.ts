@@ -22,8 +22,14 @@ const TUNINGS: ReadonlyMap<string, Tuning> = new Map([
 ]);
 
 const UNITS: Readonly<Partial<Record<string, number>>> = {
-  ...{ '': 1, b: 1, k: 1e3, m: 1e6, g: 1e9 },
-  ...{ kb: 2 ** 10, mb: 2 ** 20, gb: 2 ** 30 },
+  '': 1,
+  b: 1,
+  k: 1e3,
+  m: 1e6,
+  g: 1e9,
+  kb: 2 ** 10,
+  mb: 2 ** 20,
+  gb: 2 ** 30,
 };
 
 /** Before Redis 7 a listpack was a ziplist, and both names are in use. */

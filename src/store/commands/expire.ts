@@ -58,7 +58,9 @@ export const expire = {
       return condition;
     });
     return {
-      ...{ type: 'expire', key, lifetime },
+      type: 'expire',
+      key,
+      lifetime,
       ...(conditions.length > 0 ? { conditions } : {}),
       ...(returnsValue ? { returnValue: true } : {}),
     };

@@ -21,7 +21,12 @@ const KIND = { get: 15, inspect: 16, 'get-hash': 20 } as const;
 /** Of a value, both ways. */
 const MOST_PLACES = Number.MAX_SAFE_INTEGER;
 const NOT_FOUND: ReadReply = {
-  ...{ type: 'inspect', found: false, version: 0, valueBytes: 0, ttlMs: null, expiresAtMs: null },
+  type: 'inspect',
+  found: false,
+  version: 0,
+  valueBytes: 0,
+  ttlMs: null,
+  expiresAtMs: null,
 };
 
 export const get = {

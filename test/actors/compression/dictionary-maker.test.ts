@@ -38,7 +38,10 @@ beforeEach(() => {
 function start(changed: Partial<DictionaryMakerDeps> = {}): DictionaryMaker {
   let seed = 0;
   const maker = new DictionaryMaker({
-    ...{ isOn: true, timings: TIMINGS, scheduler, logger: NULL_LOGGER },
+    isOn: true,
+    timings: TIMINGS,
+    scheduler,
+    logger: NULL_LOGGER,
     leads: () => leads,
     dictionaries: () => dictionaries,
     stores: () => [store],

@@ -16,7 +16,12 @@ function writes(isOn = true): PackedWrites {
 }
 
 const set = (key: string): Extract<KeyWrite, { type: 'set' }> => ({
-  ...{ type: 'set', key: bytes(key), value: VALUE, lifetime: FOREVER, condition: ALWAYS, returnOld: false },
+  type: 'set',
+  key: bytes(key),
+  value: VALUE,
+  lifetime: FOREVER,
+  condition: ALWAYS,
+  returnOld: false,
 });
 
 test('sets are packed, alone and in transactions', () => {

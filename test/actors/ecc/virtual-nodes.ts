@@ -144,17 +144,21 @@ export class VirtualNodes {
   view(changed: Partial<ClusterView> = {}): ClusterView {
     const members = this.nodes.map((_, i) => member(i + 1)).map((each) => ({ ...each, dataAddress: each.nodeId }));
     return {
-      ...{ nodeId: 'n1' as NodeId, raftId: 1, clusterId: CLUSTER, role: 'follower', term: 1, leader: 2, members },
-      ...{
-        voters: [1, 2, 3],
-        size: this.nodes.length,
-        needed: 2,
-        up: this.nodes.length,
-        missing: [],
-        clusterVersion: this.clusterVersion,
-        heldBackBy: [],
-        redisClusterAddresses: [],
-      },
+      nodeId: 'n1' as NodeId,
+      raftId: 1,
+      clusterId: CLUSTER,
+      role: 'follower',
+      term: 1,
+      leader: 2,
+      members,
+      voters: [1, 2, 3],
+      size: this.nodes.length,
+      needed: 2,
+      up: this.nodes.length,
+      missing: [],
+      clusterVersion: this.clusterVersion,
+      heldBackBy: [],
+      redisClusterAddresses: [],
       ...changed,
     };
   }

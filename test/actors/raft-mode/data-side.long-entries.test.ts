@@ -28,15 +28,31 @@ const LAST_JOB = `job${JOBS}`;
 const DRAIN = `redis.call('SET', KEYS[1], 'drained') for i = 1, ${JOBS} do redis.call('DEL', 'job' .. i) end return 1`;
 
 const LEADING: ClusterView = {
-  ...{ nodeId: 'n1' as NodeId, raftId: 1, clusterId: CLUSTER, role: 'leader', term: 1, leader: 1 },
-  ...{ members: [member(1), member(2), member(3)], voters: [1, 2, 3], size: 3, needed: 2, up: 3, missing: [] },
-  ...{ clusterVersion: 5, heldBackBy: [], redisClusterAddresses: [] },
+  nodeId: 'n1' as NodeId,
+  raftId: 1,
+  clusterId: CLUSTER,
+  role: 'leader',
+  term: 1,
+  leader: 1,
+  members: [member(1), member(2), member(3)],
+  voters: [1, 2, 3],
+  size: 3,
+  needed: 2,
+  up: 3,
+  missing: [],
+  clusterVersion: 5,
+  heldBackBy: [],
+  redisClusterAddresses: [],
 };
 
 const get = (key: string): KvRequest => ({ type: 'get', key: Buffer.from(key) });
 const set = (key: string): KvRequest => ({
-  ...{ type: 'set', key: Buffer.from(key), value: Buffer.from('there') },
-  ...{ lifetime: FOREVER, condition: ALWAYS, returnOld: false },
+  type: 'set',
+  key: Buffer.from(key),
+  value: Buffer.from('there'),
+  lifetime: FOREVER,
+  condition: ALWAYS,
+  returnOld: false,
 });
 
 let scheduler: VirtualScheduler;

@@ -81,7 +81,9 @@ beforeEach(() => {
   const rules = { isOn: true, exceptPrefixes: [] };
   const writes = new PackedWrites({ packer, rules, mostBytes: 1_000, metrics: NULL_METRICS });
   const repacking = new LoggedRepacking({
-    ...{ writes, dictionaries: () => NO_DICTIONARIES, propose: () => undefined },
+    writes,
+    dictionaries: () => NO_DICTIONARIES,
+    propose: () => undefined,
     newRepacking: () => new Repacking(new ValuePacker()),
     store: () => new SegmentKvStore().segmentStore,
   });

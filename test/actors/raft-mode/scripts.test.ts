@@ -24,9 +24,21 @@ const INCR = "return redis.call('INCR', KEYS[1])";
 const increment = (key = 'k'): KvRequest => ({ type: 'increment', key: Buffer.from(key), delta: 1n });
 
 const LEADING: ClusterView = {
-  ...{ nodeId: 'n1' as NodeId, raftId: 1, clusterId: CLUSTER, role: 'leader', term: 1, leader: 1 },
-  ...{ members: [member(1), member(2), member(3)], voters: [1, 2, 3], size: 3, needed: 2, up: 3, missing: [] },
-  ...{ clusterVersion: 3, heldBackBy: [], redisClusterAddresses: [] },
+  nodeId: 'n1' as NodeId,
+  raftId: 1,
+  clusterId: CLUSTER,
+  role: 'leader',
+  term: 1,
+  leader: 1,
+  members: [member(1), member(2), member(3)],
+  voters: [1, 2, 3],
+  size: 3,
+  needed: 2,
+  up: 3,
+  missing: [],
+  clusterVersion: 3,
+  heldBackBy: [],
+  redisClusterAddresses: [],
 };
 
 type Proposals = ControlRequests['proposals'];

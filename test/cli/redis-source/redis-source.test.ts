@@ -72,7 +72,9 @@ test('other types are counted, and strings over a limit are named', async () => 
     await redisWith({
       ...Object.fromEntries(['s1', 's2', 's3'].map((name) => [name, { type: 'MBbloom--' }])),
       j: { type: 'ReJSON-RL' },
-      ...{ '': { value: 'v' }, ['k'.repeat(70_000)]: { value: 'v' }, taken: { value: 'v' } },
+      '': { value: 'v' },
+      ['k'.repeat(70_000)]: { value: 'v' },
+      taken: { value: 'v' },
     }),
   );
   expect(records.map(({ key }) => key.toString())).toEqual(['taken']);

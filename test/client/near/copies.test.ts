@@ -7,7 +7,13 @@ const COPY_BYTES = 240 + 2 * 4;
 const newLease = (): Lease => ({ untilMs: 1, byTag: new Map(), forgotten: new Set(), forgetting: new Set() });
 const nameOf = (tag: number): string => String(tag).padStart(4, '0');
 const factsOf = (lease: Lease, tag: number, version = 1): CopyFacts => ({
-  ...{ name: nameOf(tag), text: '', isAscii: true, version, endMs: undefined, lease, tag },
+  name: nameOf(tag),
+  text: '',
+  isAscii: true,
+  version,
+  endMs: undefined,
+  lease,
+  tag,
 });
 
 test('what is found is what came last, of exactly those that are held, within the size', () => {

@@ -49,7 +49,8 @@ beforeEach(() => {
     onRecalled: () => undefined,
   });
   session = new NearSession({
-    ...{ scheduler, metrics: NULL_METRICS },
+    scheduler,
+    metrics: NULL_METRICS,
     read: (key) => (changing.has(toLatin1(key)) ? undefined : { value: key, version: 1 }),
     whenSettled: (key, then) => changing.get(toLatin1(key))?.push(then) !== undefined,
     holdable: (key) => ({ holds, tag: tagOf(key), ttlMs }),

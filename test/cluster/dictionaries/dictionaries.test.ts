@@ -26,7 +26,9 @@ describe('dictionaries', () => {
     const gone = after(open(1), open(2), { type: 'drop-dictionary', number: 1 });
     expect(applyDictionaryCommand(gone, open(1))).toBe(gone);
     expect(after(open(1), { type: 'close-dictionary', number: 1 }, { type: 'drop-dictionary', number: 1 })).toEqual({
-      ...{ list: [], open: 0, next: 2 },
+      list: [],
+      open: 0,
+      next: 2,
     });
   });
 

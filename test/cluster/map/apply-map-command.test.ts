@@ -296,7 +296,10 @@ describe('accept-loss', () => {
     const all = [1, 2, 3, 4, 5].map((number) => life(number));
     const before = groupOf(MAP);
     expect(groupOf(applyAll(MAP, [accept(0, all)]))).toEqual({
-      ...{ ...before, epoch: before.epoch + 1, lossGeneration: 1, loss: 'declared' },
+      ...before,
+      epoch: before.epoch + 1,
+      lossGeneration: 1,
+      loss: 'declared',
     });
   });
 

@@ -18,7 +18,10 @@ import { waitFor } from '../../support/wait-for.js';
 const CLUSTER = 'c'.repeat(32);
 const ROOT: User = { name: 'root', role: 'admin', prefixes: [], passwords: [], needsNoPassword: false };
 const anonymous = (role: Role, ...prefixes: string[]): User => ({
-  ...{ ...ROOT, name: 'default', role, needsNoPassword: true },
+  ...ROOT,
+  name: 'default',
+  role,
+  needsNoPassword: true,
   prefixes: prefixes.map((prefix) => Buffer.from(prefix)),
 });
 

@@ -75,7 +75,9 @@ export async function startSentinel(logFolder: string): Promise<SentinelServers>
   const leader = async (): Promise<string> =>
     (await ask(sentinels[0] ?? '', 'SENTINEL', 'get-master-addr-by-name', MASTER_NAME)).split('\r\n').at(-2) ?? '';
   return {
-    ...{ names: [primary, replica], leader, start },
+    names: [primary, replica],
+    leader,
+    start,
     sentinelPorts: sentinels.map(Number),
     nextPort: async () => Number(await leader()),
     processOf: (name) => {

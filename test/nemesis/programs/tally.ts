@@ -29,7 +29,9 @@ export function tally({ acknowledged, worked, left, firstAfterKills }: Notes): T
   const missing = acknowledged.filter((number) => !done.has(number));
   const lost = missing.filter((number) => !there.has(number)).length;
   return {
-    ...{ acknowledged: acknowledged.length, lost, left: missing.length - lost },
+    acknowledged: acknowledged.length,
+    lost,
+    left: missing.length - lost,
     repeated: worked.flat().length - done.size,
     stoppedWorkers: worked.filter((own) => own.every((number) => number < firstAfterKills)).length,
   };

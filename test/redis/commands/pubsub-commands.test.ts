@@ -95,7 +95,10 @@ test('what a script publishes is told with its reply', async () => {
 
 test('whoever has some of the keys has the channels whose names begin alike', async () => {
   const shop: User = {
-    ...{ name: 'default', role: 'read', passwords: [], needsNoPassword: true },
+    name: 'default',
+    role: 'read',
+    passwords: [],
+    needsNoPassword: true,
     prefixes: [Buffer.from('shop:')],
   };
   const access = new Access();

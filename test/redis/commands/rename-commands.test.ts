@@ -18,8 +18,12 @@ let access: Access;
 let meanwhile: (() => void) | undefined;
 
 const set = (key: string, value: string): WriteRequest => ({
-  ...{ type: 'set', key: Buffer.from(key), value: Buffer.from(value) },
-  ...{ lifetime: { type: 'forever' }, condition: { type: 'always' }, returnOld: false },
+  type: 'set',
+  key: Buffer.from(key),
+  value: Buffer.from(value),
+  lifetime: { type: 'forever' },
+  condition: { type: 'always' },
+  returnOld: false,
 });
 
 function deletesSource(request: KvRequest): boolean {

@@ -24,7 +24,9 @@ function written(reply: Reply, protocol: Protocol): string {
 function pinned(...parts: string[]): PinnedValue & { released: number } {
   const bytes = parts.join('').length;
   return {
-    ...{ parts: parts.map((part) => Buffer.from(part)), bytes, released: 0 },
+    parts: parts.map((part) => Buffer.from(part)),
+    bytes,
+    released: 0,
     release() {
       this.released++;
     },

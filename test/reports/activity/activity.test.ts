@@ -107,8 +107,13 @@ describe('the activity of a node', () => {
     const slow = activity.slowRequests.all;
     expect(slow).toHaveLength(MAX_SLOW_REQUESTS);
     expect(slow[0]).toEqual({
-      ...{ id: MAX_SLOW_REQUESTS + 4, atMs: 1_000, ms: 10, type: 'get' },
-      ...{ key: bytes(`key-${MAX_SLOW_REQUESTS + 4}`), code: 'DEADLINE_EXCEEDED', from: '10.0.0.1' },
+      id: MAX_SLOW_REQUESTS + 4,
+      atMs: 1_000,
+      ms: 10,
+      type: 'get',
+      key: bytes(`key-${MAX_SLOW_REQUESTS + 4}`),
+      code: 'DEADLINE_EXCEEDED',
+      from: '10.0.0.1',
     });
   });
 
@@ -121,8 +126,18 @@ describe('the activity of a node', () => {
 
 describe('several nodes together', () => {
   const sample = (endMs: number, changed: Partial<ActivitySample> = {}): ActivitySample => ({
-    ...{ endMs, lengthMs: 5_000, reads: 50, writes: 0, hits: 25, misses: 25, failures: 0 },
-    ...{ latencies: [], evictions: 0, lateMs: 1, keys: 10, bytes: 100 },
+    endMs,
+    lengthMs: 5_000,
+    reads: 50,
+    writes: 0,
+    hits: 25,
+    misses: 25,
+    failures: 0,
+    latencies: [],
+    evictions: 0,
+    lateMs: 1,
+    keys: 10,
+    bytes: 100,
     ...changed,
   });
   const node = (nodeId: string, changed: Partial<NodeActivity>): NodeActivity => {

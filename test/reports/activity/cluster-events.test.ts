@@ -6,7 +6,11 @@ import { newMap } from '../../cluster/some-maps.js';
 
 const viewOf = (names: readonly string[], changed: Partial<ClusterView> = {}): ClusterView =>
   ({
-    ...{ members: names.map((nodeId, i) => ({ nodeId, raftId: i + 1 })), leader: 1, missing: [], up: 3, needed: 2 },
+    members: names.map((nodeId, i) => ({ nodeId, raftId: i + 1 })),
+    leader: 1,
+    missing: [],
+    up: 3,
+    needed: 2,
     ...changed,
   }) as unknown as ClusterView;
 const ALL = ['n1', 'n2', 'n3'];

@@ -12,13 +12,29 @@ const NOW_MS = 1_000_000;
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 
 const sample = (endMs: number, changed: Partial<ActivitySample> = {}): ActivitySample => ({
-  ...{ endMs, lengthMs: SPAN_MS, reads: 5_000, writes: 0, hits: 5_000, misses: 0, failures: 0 },
-  ...{ latencies: new Array<number>(LATENCY_BUCKETS).fill(0), evictions: 0, lateMs: 1, keys: 0, bytes: 0 },
+  endMs,
+  lengthMs: SPAN_MS,
+  reads: 5_000,
+  writes: 0,
+  hits: 5_000,
+  misses: 0,
+  failures: 0,
+  latencies: new Array<number>(LATENCY_BUCKETS).fill(0),
+  evictions: 0,
+  lateMs: 1,
+  keys: 0,
+  bytes: 0,
   ...changed,
 });
 const activityOf = (nodeId: string, changed: Partial<ActivitySample> = {}): NodeActivity => ({
-  ...{ nodeId, nowMs: NOW_MS, samples: [sample(NOW_MS - SPAN_MS), sample(NOW_MS, changed)] },
-  ...{ slow: [], busiest: [], largest: [], clients: [], events: [] },
+  nodeId,
+  nowMs: NOW_MS,
+  samples: [sample(NOW_MS - SPAN_MS), sample(NOW_MS, changed)],
+  slow: [],
+  busiest: [],
+  largest: [],
+  clients: [],
+  events: [],
 });
 const ALL = ['n1', 'n2', 'n3'].map((nodeId) => activityOf(nodeId));
 

@@ -24,7 +24,8 @@ beforeEach(() => {
     tracked.onChanged(keys);
   });
   tracked = new TrackedKeys({
-    ...{ topology, scheduler },
+    topology,
+    scheduler,
     tell: (_, change) => {
       if (link.stands) interest.change(change);
       return Promise.resolve(link.stands);

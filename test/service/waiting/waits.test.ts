@@ -22,7 +22,8 @@ class FakeNode {
   private leader = 'a';
   private readonly topology = new TopologyUpdates(() => raftTopology([], this.leader));
   private readonly waits = new Waits({
-    ...{ topology: this.topology, scheduler },
+    topology: this.topology,
+    scheduler,
     keeperAt: (address) => {
       const link = this.links.get(address) ?? { a, b, c }[address]?.lines.open();
       if (link !== undefined) this.links.set(address, link);

@@ -148,7 +148,11 @@ export class EccMode implements SimMode, EccCluster {
       this.sealed.onCommitted(name, entry);
     });
     this.powerCuts = new PowerCuts({
-      ...{ world, cluster: this, folders: this.folders, logs: this.logs, oracle: this.oracle },
+      world,
+      cluster: this,
+      folders: this.folders,
+      logs: this.logs,
+      oracle: this.oracle,
       plane: (host) => this.planes.get(host),
       onUndone: (name, index) => {
         this.states.undoBehind(name, index);

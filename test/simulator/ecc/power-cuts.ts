@@ -45,8 +45,12 @@ const CUT_AGAIN_WITHIN_MS = 1_500;
 export function diskRulesOf({ journals, timings }: EccParameters): DiskRules {
   const { secondMs = 1_000, fileBytes = 20_000 } = journals ?? {};
   return {
-    ...{ secondMs, fileBytes, frameBytes: 30_000, mostUnflushedBytes: 60_000 },
-    ...{ leastJournalBytes: 2 * fileBytes, retryMs: 200 },
+    secondMs,
+    fileBytes,
+    frameBytes: 30_000,
+    mostUnflushedBytes: 60_000,
+    leastJournalBytes: 2 * fileBytes,
+    retryMs: 200,
     preallocatedBytes: 0,
     overdueMs: overdueFlushMs(timings),
   };

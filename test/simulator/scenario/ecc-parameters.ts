@@ -209,8 +209,12 @@ function drawStop(draw: Draw, calmMs: number, safetyMs: number): Strike {
 
 /** Where something may be undone: only the history knows how to allow for that, and it has no other requests than these. */
 const IN_THE_HISTORY: Partial<WorkloadParameters> = {
-  ...{ expiringPercent: 0, twinsPercent: 0, makersPercent: 0 },
-  ...{ hashesPercent: 0, databasesPercent: 0, queueWorkers: 0 },
+  expiringPercent: 0,
+  twinsPercent: 0,
+  makersPercent: 0,
+  hashesPercent: 0,
+  databasesPercent: 0,
+  queueWorkers: 0,
 };
 
 function drawJournals(draw: Draw, calmMs: number, stopsAll: boolean): JournalParameters {

@@ -9,7 +9,10 @@ const key = Uint8Array.of(0x61);
 const value = Uint8Array.of(0x62, 0x63);
 const seen = { key, version: 5, expiresAtMs: null };
 const inTransaction = (...requests: KeyRequest[]): WriteRequest => ({
-  ...{ type: 'transaction', key, unchanged: [], requests },
+  type: 'transaction',
+  key,
+  unchanged: [],
+  requests,
 });
 
 test.each<[string, WriteRequest, string]>([
@@ -17,8 +20,12 @@ test.each<[string, WriteRequest, string]>([
   [
     'set with all that it can say',
     {
-      ...{ type: 'set', key, value, returnOld: true },
-      ...{ lifetime: { type: 'until', atMs: 300 }, condition: { type: 'version', version: 7 } },
+      type: 'set',
+      key,
+      value,
+      returnOld: true,
+      lifetime: { type: 'until', atMs: 300 },
+      condition: { type: 'version', version: 7 },
     },
     '0101610262630103ac020307',
   ],
@@ -43,7 +50,7 @@ test.each<[string, WriteRequest, string]>([
   ['flush of a database, from a place on', { type: 'flush', database: 3, fromTag: -5 }, '1e03fbffffff'],
   [
     'transaction',
-    { ...{ type: 'transaction', key, unchanged: [seen], requests: [{ type: 'inspect', key }] } },
+    { type: 'transaction', key, unchanged: [seen], requests: [{ type: 'inspect', key }] },
     '0e010161050001100161',
   ],
   ['get in a transaction', inTransaction({ type: 'get', key }), '0e00010f016100'],

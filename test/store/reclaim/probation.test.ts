@@ -22,8 +22,12 @@ class Cache {
   constructor() {
     const isReleasing = (): boolean => this.released > this.releasedBefore;
     this.store.cap.share({
-      ...{ isTight: true, isAmple: false, mayClean: true },
-      ...{ mayOpenForMoves: () => true, frees: () => true, isShared: () => false },
+      isTight: true,
+      isAmple: false,
+      mayClean: true,
+      mayOpenForMoves: () => true,
+      frees: () => true,
+      isShared: () => false,
       get isReleasing(): boolean {
         return isReleasing();
       },

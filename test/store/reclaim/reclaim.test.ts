@@ -98,8 +98,13 @@ it('the only value of a partition is spared once, and does not go round from seg
   let moves: CountingMoves | undefined;
   const store = smallStore({ policy: 'lru', intercept: (partition) => (moves = new CountingMoves(partition)) });
   store.cap.share({
-    ...{ isTight: true, isAmple: false, mayClean: true, isReleasing: false },
-    ...{ mayOpenForMoves: () => true, frees: () => true, isShared: () => false },
+    isTight: true,
+    isAmple: false,
+    mayClean: true,
+    isReleasing: false,
+    mayOpenForMoves: () => true,
+    frees: () => true,
+    isShared: () => false,
   });
   const valueBytes = SMALL_LAYOUT.largestBytes;
   store.set(bytes('only'), patterned(valueBytes, 1), 1, 0);

@@ -45,13 +45,22 @@ export class SlowPath {
     this.checks = new CollectionChecks(primary, attemptLater);
     this.oldValues = new OldValues(primary, sizes, attemptLater);
     this.uploads = new LargeWrites({
-      ...{ primary, decisions, scheduler, clock },
+      primary,
+      decisions,
+      scheduler,
+      clock,
       sizes,
       change: (work) => service.change(work),
       goOn: (pending) => this.attempt(pending),
     });
     this.upkeep = new PartitionMaintenance({
-      ...{ position, primary, repacking, rebuilder, scheduler, logger, clock },
+      position,
+      primary,
+      repacking,
+      rebuilder,
+      scheduler,
+      logger,
+      clock,
       packValue: (key, value) => deps.packValue(key, value),
       onMemoryFreed: (movedBytes, evictions) => deps.onMemoryFreed(movedBytes, evictions),
       hasEnded: () => service.hasEnded,

@@ -6,7 +6,12 @@ import { VirtualScheduler } from '../../../support/virtual-scheduler.js';
 const LONG_MS = 20;
 const entry = { term: 2, index: 8, type: 'normal', data: Uint8Array.of(1) } as const;
 const append = (to: number, commit: number, entries: AppendMessage['entries'] = []): AppendMessage => ({
-  ...{ type: 'append', to, from: 1, term: 2, prevIndex: 7, prevTerm: 2 },
+  type: 'append',
+  to,
+  from: 1,
+  term: 2,
+  prevIndex: 7,
+  prevTerm: 2,
   entries,
   commit,
 });

@@ -97,7 +97,9 @@ test('the configuration of a snapshot is that of its index, whatever has changed
   const snapshot = log.snapshot();
   expect(snapshot.metadata.confState.voters).toEqual([1, 2]);
   expect(decodeDescription(snapshot.data)).toMatchObject({
-    ...{ members: membersUpTo(3), map: newMap(2, 1), users: [user('ann')] },
+    members: membersUpTo(3),
+    map: newMap(2, 1),
+    users: [user('ann')],
   });
 
   commit(21, 30);

@@ -47,8 +47,13 @@ class Led {
     const packer = new ValuePacker();
     const primary = (this.primary = new Primary(
       {
-        ...{ name: { group: 0, position: 0 }, state, folds: undefined, leads: () => false },
-        ...{ memory: unlimitedMemory(), pace: new TransferPace(), port: recordingPort(this.effects) },
+        name: { group: 0, position: 0 },
+        state,
+        folds: undefined,
+        leads: () => false,
+        memory: unlimitedMemory(),
+        pace: new TransferPace(),
+        port: recordingPort(this.effects),
         newStore: () => new RecordedStore(state, { packer }),
         sums: new KeptSums(() => ({ heldBytes: 0, promisedBytes: 0 })),
       },
@@ -57,10 +62,22 @@ class Led {
     const scheduler = new VirtualScheduler();
     const ignore = (): undefined => undefined;
     this.service = new PartitionService({
-      ...{ position: 0, primary, decisions: new Decisions(primary, 1), repacking: new Repacking(packer) },
-      ...{ scheduler, slices: new Slices(scheduler), logger: NULL_LOGGER, lease: { isHeld: true } },
-      ...{ packValue: ignore, onMemoryFreed: ignore, onRefused: ignore, onChanged: ignore, giveBack: ignore },
-      ...{ knowsCollections: () => true, deletesKeysAtomically: () => true, largestWriteBytes: () => Infinity },
+      position: 0,
+      primary,
+      decisions: new Decisions(primary, 1),
+      repacking: new Repacking(packer),
+      scheduler,
+      slices: new Slices(scheduler),
+      logger: NULL_LOGGER,
+      lease: { isHeld: true },
+      packValue: ignore,
+      onMemoryFreed: ignore,
+      onRefused: ignore,
+      onChanged: ignore,
+      giveBack: ignore,
+      knowsCollections: () => true,
+      deletesKeysAtomically: () => true,
+      largestWriteBytes: () => Infinity,
       pack: (write) => write,
       rebuilder: { rebuild: () => Promise.reject(new Error('nothing is elsewhere')) },
       clock: { timeMs: () => this.nowMs, maybeLogTime: () => false },

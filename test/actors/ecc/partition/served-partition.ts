@@ -19,7 +19,12 @@ import { pendingRequest } from '../../../support/callers.js';
 export const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 /** Of the key `k` unless `changed` says otherwise. */
 export const set = (value: string, changed: object = {}): KvRequest => ({
-  ...{ type: 'set', key: bytes('k'), value: bytes(value), lifetime: FOREVER, condition: ALWAYS, returnOld: false },
+  type: 'set',
+  key: bytes('k'),
+  value: bytes(value),
+  lifetime: FOREVER,
+  condition: ALWAYS,
+  returnOld: false,
   ...changed,
 });
 export const GET: KvRequest = { type: 'get', key: bytes('k') };
@@ -79,7 +84,10 @@ export class ServedPartition {
       scripts: new NodeScripts(NULL_LOGGER, this.watch).engine,
       watch: this.watch,
       holds: new NearHolds({
-        ...{ partition: 0, rules: nearRules(10, Infinity), scheduler, sureForMs: () => 1_000 },
+        partition: 0,
+        rules: nearRules(10, Infinity),
+        scheduler,
+        sureForMs: () => 1_000,
         tagOf: (key) => primary.store.partition.keyTag(key),
         onRecalled: () => this.service.onProgress(),
       }),
