@@ -1,5 +1,5 @@
 /**
- * The direction of imports (docs/architecture.md):
+ * The direction of imports (docs/internals/architecture.md):
  * base <- pure modules <- inner modules <- outer modules <- node <- cli; client and bench stand beside node.
  */
 const pure = 'raft|erasure|compression|order|store|cluster|replication|recovery';

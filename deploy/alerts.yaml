@@ -1,4 +1,4 @@
-# Alerts for Prometheus. Each names its paragraph in docs/alerts.md. `up` is that of the scrape: the job of the nodes is "dcache".
+# Alerts for Prometheus. Each names its paragraph in docs/operations/alerts.md. `up` is that of the scrape: the job of the nodes is "dcache".
 groups:
   - name: dcache
     rules:
@@ -8,34 +8,34 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: '{{ $labels.instance }} does not answer'
-          runbook: docs/alerts.md#dcachenodedown
+          runbook: docs/operations/alerts.md#dcachenodedown
       - alert: DcacheNoLeader
         expr: dcache_raft_has_leader == 0
         for: 1m
         labels: { severity: critical }
         annotations:
           summary: '{{ $labels.instance }} knows no leader'
-          runbook: docs/alerts.md#dcachenoleader
+          runbook: docs/operations/alerts.md#dcachenoleader
       - alert: DcacheLessRedundant
         expr: dcache_groups_in_sync < dcache_groups
         for: 10m
         labels: { severity: warning }
         annotations:
           summary: 'one more failure is borne less in some groups'
-          runbook: docs/alerts.md#dcachelessredundant
+          runbook: docs/operations/alerts.md#dcachelessredundant
       - alert: DcacheDataLost
         expr: dcache_lost_groups > 0
         labels: { severity: critical }
         annotations:
           summary: '{{ $value }} groups have lost more than the code can bear'
-          runbook: docs/alerts.md#dcachedatalost
+          runbook: docs/operations/alerts.md#dcachedatalost
       - alert: DcacheLossNotAcknowledged
         expr: dcache_loss_unacknowledged_groups > 0
         for: 1m
         labels: { severity: warning }
         annotations:
           summary: 'the cluster has begun empty, has gone back to its disks, or a loss was declared ({{ $labels.loss }})'
-          runbook: docs/alerts.md#dcachelossnotacknowledged
+          runbook: docs/operations/alerts.md#dcachelossnotacknowledged
       - alert: DcacheRequestsFail
         expr: >-
           sum by (job) (rate(dcache_requests_total{code=~"NO_LEADER|NOT_ENOUGH_NODES|OVERLOADED|DEADLINE_EXCEEDED|OUTCOME_UNKNOWN|ECC_UNDECODABLE|INTERNAL"}[5m]))
@@ -44,7 +44,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: 'more than one request of a hundred fails'
-          runbook: docs/alerts.md#dcacherequestsfail
+          runbook: docs/operations/alerts.md#dcacherequestsfail
       - alert: DcacheSlowNode
         expr: >-
           histogram_quantile(0.99, sum by (job, instance, le) (rate(dcache_event_loop_delay_seconds_bucket[5m]))) > 0.05
@@ -54,13 +54,13 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: '{{ $labels.instance }} is much slower than the others'
-          runbook: docs/alerts.md#dcacheslownode
+          runbook: docs/operations/alerts.md#dcacheslownode
       - alert: DcacheWritesRefused
         expr: increase(dcache_refused_writes_total[5m]) > 0
         labels: { severity: critical }
         annotations:
           summary: '{{ $labels.instance }} refuses writes: a node is at its --max-memory'
-          runbook: docs/alerts.md#dcachewritesrefused
+          runbook: docs/operations/alerts.md#dcachewritesrefused
       - alert: DcacheMemoryAlmostFull
         expr: >-
           dcache_memory_bytes{of="free"} < on (job, instance) 0.05 * (dcache_memory_bytes{of="cap"} > 0)
@@ -68,35 +68,35 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: '{{ $labels.instance }} has less than 5% of its --max-memory left'
-          runbook: docs/alerts.md#dcachememoryalmostfull
+          runbook: docs/operations/alerts.md#dcachememoryalmostfull
       - alert: DcacheDiskTooSmall
         expr: dcache_disk_bytes{of="needed"} > ignoring(of) dcache_disk_bytes{of="free"}
         labels: { severity: warning }
         annotations:
           summary: '{{ $labels.instance }} has no room to write its values'
-          runbook: docs/alerts.md#dcachedisktoosmall
+          runbook: docs/operations/alerts.md#dcachedisktoosmall
       - alert: DcacheValuesNotOnDisk
         expr: dcache_unsaved_groups > 0
         for: 5m
         labels: { severity: warning }
         annotations:
           summary: '{{ $labels.instance }} has values that a power cut would take from it'
-          runbook: docs/alerts.md#dcachevaluesnotondisk
+          runbook: docs/operations/alerts.md#dcachevaluesnotondisk
       - alert: DcacheDamagedShards
         expr: increase(dcache_scrubbed_shards_total{finding="unmended"}[1h]) > 0
         labels: { severity: warning }
         annotations:
           summary: '{{ $labels.instance }} has found damage that it could not mend'
-          runbook: docs/alerts.md#dcachedamagedshards
+          runbook: docs/operations/alerts.md#dcachedamagedshards
       - alert: DcacheCertificateEnds
         expr: dcache_certificate_days_left < 14
         labels: { severity: warning }
         annotations:
           summary: 'a certificate of {{ $labels.instance }} ends in {{ $value }} days'
-          runbook: docs/alerts.md#dcachecertificateends
+          runbook: docs/operations/alerts.md#dcachecertificateends
       - alert: DcacheWrongPasswords
         expr: increase(dcache_failed_logins_total[5m]) > 50
         labels: { severity: warning }
         annotations:
           summary: 'somebody tries passwords at {{ $labels.instance }}'
-          runbook: docs/alerts.md#dcachewrongpasswords
+          runbook: docs/operations/alerts.md#dcachewrongpasswords

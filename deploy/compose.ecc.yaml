@@ -2,7 +2,7 @@
 #
 #     docker compose -f deploy/compose.ecc.yaml up --build --detach --no-recreate
 #
-# Without --no-recreate, `up` stops all nodes at once after a change, and nobody is served until they are back. docs/upgrade.md says how to change them one by one.
+# Without --no-recreate, `up` stops all nodes at once after a change, and nobody is served until they are back. docs/operations/upgrade.md says how to change them one by one.
 
 x-node: &node
   image: dcache
@@ -10,7 +10,7 @@ x-node: &node
     context: ..
     dockerfile: deploy/Dockerfile
   restart: unless-stopped
-  # Set this in production: each node derives its own memory limit from it (docs/memory.md).
+  # Set this in production: each node derives its own memory limit from it (docs/operations/sizing.md).
   # mem_limit: 2g
   # SIGTERM hands over what the node leads. While another node refills, it waits: killed before that, it takes values along.
   stop_grace_period: 1h

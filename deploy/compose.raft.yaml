@@ -8,7 +8,7 @@ x-node: &node
     context: ..
     dockerfile: deploy/Dockerfile
   restart: unless-stopped
-  # Set this in production: each node derives its own memory limit from it (docs/memory.md).
+  # Set this in production: each node derives its own memory limit from it (docs/operations/sizing.md).
   # mem_limit: 2g
   # SIGTERM hands over what the node leads, which takes a moment.
   stop_grace_period: 30s

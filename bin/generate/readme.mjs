@@ -62,7 +62,7 @@ export function renderCommands(manifest) {
     common.set(words, (common.get(words) ?? 0) + 1);
   }
   const isCommon = (flag) => (common.get(describe(flag)) ?? 0) >= MANY_COMMANDS;
-  const lines = ['| Command | What it does |', '| --- | --- |'];
+  const lines = ['| Command | Description |', '| --- | --- |'];
   for (const command of commands) {
     lines.push(`| \`${usage(command)}\` | ${cell(command.summary ?? command.description ?? '')} |`);
   }
@@ -72,10 +72,10 @@ export function renderCommands(manifest) {
     lines.push('', `**\`${usage(command)}\`**`, '', ...own.map((flag) => `- ${describe(flag)}`));
   }
   const ofMany = [...common].filter(([, count]) => count >= MANY_COMMANDS).map(([words]) => `- ${words}`);
-  if (ofMany.length > 0) lines.push('', '**Every command that asks a cluster**', '', ...ofMany);
+  if (ofMany.length > 0) lines.push('', '**Connection flags**', '', ...ofMany);
   if (shared.length > 0) {
     const flags = visible(commands[0]).filter((flag) => shared.includes(flag.name));
-    lines.push('', '**Every command**', '', ...flags.map((flag) => `- ${describe(flag)}`));
+    lines.push('', '**Global flags**', '', ...flags.map((flag) => `- ${describe(flag)}`));
   }
   return lines.join('\n');
 }
@@ -90,13 +90,13 @@ export function renderConfiguration(manifest) {
     const field = fieldOf(flag.name);
     return `| \`${cell(flagUsage(flag))}\` | \`${flag.env}\` | \`${field}\` | ${cell(flag.summary ?? flag.description ?? '')} |`;
   });
-  return ['| Flag | Variable | Field | What it sets |', '| --- | --- | --- | --- |', ...rows].join('\n');
+  return ['| Flag | Variable | Field | Description |', '| --- | --- | --- | --- |', ...rows].join('\n');
 }
 
 /** The table of errors, in the order of the source. */
 export function renderErrors(errors) {
   const lines = [
-    '| Code | Meaning | A write is | Retry helps | gRPC status | Exit code |',
+    '| Code | Meaning | Write outcome | Retryable | gRPC status | Exit code |',
     '| --- | --- | --- | --- | --- | --- |',
   ];
   for (const [code, row] of Object.entries(errors)) {
@@ -127,18 +127,25 @@ export function renderRedisCommands(commands) {
   const rows = [...commands.values()].map(({ name, usage, summary }) => {
     return `| \`${`${name.toUpperCase()} ${cell(usage)}`.trim()}\` | ${cell(summary)} |`;
   });
-  return ['| Command | What it does |', '| --- | --- |', ...rows].join('\n');
+  return ['| Command | Description |', '| --- | --- |', ...rows].join('\n');
 }
 
 /** Those of Redis that it does not have. */
 export function renderAbsentCommands(absent) {
   const rows = absent.map(({ what, why, names }) => `| ${what} | ${cell(why)} | ${names.join(' ')} |`);
-  return ['| What | Why not | Commands |', '| --- | --- | --- |', ...rows].join('\n');
+  return ['| Feature | Reason | Commands |', '| --- | --- | --- |', ...rows].join('\n');
 }
 
-const REDIS_PAGE = 'docs/redis-commands.md';
-/** Those that have such parts. */
-const PAGES = ['README.md', 'docs/cli.md', 'docs/configuration.md', 'docs/errors.md', 'docs/metrics.md', REDIS_PAGE];
+const REDIS_PAGE = 'docs/reference/redis-commands.md';
+/** The pages that may contain generated sections. */
+const PAGES = [
+  'README.md',
+  'docs/reference/cli.md',
+  'docs/reference/configuration.md',
+  'docs/reference/errors.md',
+  'docs/reference/metrics.md',
+  REDIS_PAGE,
+];
 
 /**
  * @param redisCommands loads those that there are, and those that there are not, where there is a page for them

@@ -1,6 +1,6 @@
 /**
  * The heartbeat monitor, in the control thread of the node that leads Raft in ecc mode: knows from their heartbeats which nodes are up, answers
- * them with leases, and proposes changes of the cluster map (docs/replication.md). One for each time of leading: it begins without knowing
+ * them with leases, and proposes changes of the cluster map (docs/internals/replication.md). One for each time of leading: it begins without knowing
  * anybody, grants at once, and ends with it. Who gets a lease and what is to change is decided by cluster/map/node-observer.ts, which is pure.
  *
  * Is told: heartbeats, what Raft has applied, answers of the quorum. Tells: each node its HeartbeatReply; Raft each MapCommand to propose.

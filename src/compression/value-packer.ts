@@ -4,7 +4,7 @@
  *   packed := number of the dictionary, length of the value   (varints)   block (lz-block.ts)
  *
  * What would gain little stays as it is. Reading needs every dictionary with which something is packed: who may forget one, and when, says
- * docs/replication.md (I20 to I22).
+ * docs/internals/replication.md (I20 to I22).
  */
 import { MalformedBytes } from '../base/byte-reader.js';
 import { InvariantViolation } from '../base/assert.js';

@@ -1,5 +1,5 @@
 /**
- * Which sums of the shards at hand give the shards that are wanted (docs/replication.md, I10).
+ * Which sums of the shards at hand give the shards that are wanted (docs/internals/replication.md, I10).
  *
  * Parity shards of one stripe need not have folded the same segments, so each is an equation of its own: its bytes are
  * the sum of exactly the contributions that it records. Known contributions are subtracted; what remains of a parity

@@ -1,5 +1,5 @@
 /**
- * Moves Redis clients away from a node that cannot serve them (docs/client-failover.md). The node reports its availability for Sentinel
+ * Moves Redis clients away from a node that cannot serve them (docs/guides/client-failover.md). The node reports its availability for Sentinel
  * discovery, keeps its Sentinel port up to date, and closes its connections once it has been unavailable for a few seconds.
  */
 import type { Logger } from '../base/log.js';

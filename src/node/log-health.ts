@@ -1,4 +1,4 @@
-/** Reports a Raft log whose disk hangs, from the main thread: the thread that writes the log is blocked then (docs/replication.md, I38). */
+/** Reports a Raft log whose disk hangs, from the main thread: the thread that writes the log is blocked then (docs/internals/replication.md, I38). */
 import { LogWatch, newLogActivityMemory } from '../actors/control/raft/log-watch.js';
 import type { Logger } from '../base/log.js';
 import { overdueFlushMs } from '../cluster/leases/ecc-timings.js';

@@ -1,5 +1,5 @@
 /**
- * The memory limit of a node that has no `--max-memory` but runs in a cgroup with a limit (docs/memory.md). Pure.
+ * The memory limit of a node that has no `--max-memory` but runs in a cgroup with a limit (docs/operations/sizing.md). Pure.
  *
  * The operator has not chosen this limit, so it never costs data: in ecc mode it rises if the node's existing share of the cluster does
  * not fit. In raft mode a store above its limit keeps what it has anyway.

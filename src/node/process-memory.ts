@@ -1,5 +1,5 @@
 /**
- * Owns the pools of a node, and returns the memory that the process no longer uses to the operating system (docs/memory.md): idle regions
+ * Owns the pools of a node, and returns the memory that the process no longer uses to the operating system (docs/operations/sizing.md): idle regions
  * of the slab pool, free pages of the C heap and, once the node is idle, what V8's heaps have grown by under load.
  */
 import { BufferPool } from '../base/buffer-pool.js';

@@ -1,6 +1,6 @@
 /**
  * The settings of a node, each declared once. From this table come NodeOptions, the flags and variables of `node start`, the fields of the
- * configuration file and docs/configuration.md. What a value may say is checked where it is used: config.ts and ecc-config.ts.
+ * configuration file and docs/reference/configuration.md. What a value may say is checked where it is used: config.ts and ecc-config.ts.
  */
 import { BASE_PORT, DEFAULT_MODE, DEFAULT_NODES } from '../cluster/default-layout.js';
 import { DEFAULT_ECC_TIMINGS } from '../cluster/leases/ecc-timings.js';
@@ -133,7 +133,7 @@ export const SETTINGS = {
   },
   logLevel: { kind: 'text', description: 'debug, info, warn, error or fatal', default: 'info', anyCase: true },
   logFormat: { kind: 'text', description: 'json, pretty or auto', default: 'auto', anyCase: true },
-  /** With the defaults, elections come after 300 to 600 ms without a leader, heartbeats every 100 ms (docs/raft.md). */
+  /** With the defaults, elections come after 300 to 600 ms without a leader, heartbeats every 100 ms (docs/internals/raft.md). */
   tickMs: {
     kind: 'whole number',
     description: 'unit of --heartbeat-ticks and --election-ticks in ms',
@@ -275,7 +275,7 @@ export const SETTINGS = {
     helpValue: 'noeviction|lru|ttl',
     anyCase: true,
   },
-  /** See docs/compression.md. */
+  /** See docs/operations/sizing.md. */
   compression: {
     kind: 'text',
     description:

@@ -1,6 +1,6 @@
 /**
  * The Raft log of ecc mode as the control thread sees it: a copy in memory, whose writes another thread makes durable in order.
- * The control thread renews leases, so it must never block on a disk (docs/replication.md, I38). The log holds only the cluster's
+ * The control thread renews leases, so it must never block on a disk (docs/internals/replication.md, I38). The log holds only the cluster's
  * metadata in this mode, and is small.
  */
 import { assert } from '../base/assert.js';

@@ -1,5 +1,5 @@
 /**
- * Which of the shards at hand to rebuild a sealed segment from (docs/replication.md, I10).
+ * Which of the shards at hand to rebuild a sealed segment from (docs/internals/replication.md, I10).
  *
  * A parity shard is used with exactly the contributions that it records, as long as it names no other segment for a position that
  * the ones before it name; so the first one, this node's own if it has one, says which segments lie in the stripe. Known data

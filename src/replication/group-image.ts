@@ -1,6 +1,6 @@
 /**
  * All that a node held of one group when it was stopped, taken out of its roles: what is written to its disk (image-codec.ts), and what the next
- * process has until the map says what that is good for (docs/replication.md, I29). An image owns the memory in it.
+ * process has until the map says what that is good for (docs/internals/replication.md, I29). An image owns the memory in it.
  */
 import type { ClusterId, Incarnation, NodeId } from '../base/ids.js';
 import { formerMember, type Group, type GroupMember, shardPositionOf } from '../cluster/map/cluster-map.js';

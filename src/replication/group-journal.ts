@@ -1,5 +1,5 @@
 /**
- * What the roles in a group know of the journal of their node (docs/replication.md, I31 and I32). Whoever writes it is not pure, and stands behind
+ * What the roles in a group know of the journal of their node (docs/internals/replication.md, I31 and I32). Whoever writes it is not pure, and stands behind
  * these (actors/ecc/disk/).
  */
 import type { PartitionLog } from './partition-log.js';

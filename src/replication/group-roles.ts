@@ -1,5 +1,5 @@
 /**
- * The roles of this node in one group, as the cluster map gives them: takes them up and lays them down (docs/replication.md).
+ * The roles of this node in one group, as the cluster map gives them: takes them up and lays them down (docs/internals/replication.md).
  * Owned by GroupReplica, which feeds whoever holds a role: no request or entry comes by here.
  *
  * I11: a role with data in it is taken up from data only: by a backup, by a complete learner, by the heir of one of them (I29), or where the group begins empty. A

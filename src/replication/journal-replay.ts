@@ -1,5 +1,5 @@
 /**
- * Makes of the images and the journal that a process finds on its disk what its predecessor held when it flushed last (docs/replication.md, I31).
+ * Makes of the images and the journal that a process finds on its disk what its predecessor held when it flushed last (docs/internals/replication.md, I31).
  *
  * The journal speaks for a group from the record that begins it, or names its image, until one revokes that or something of the journal is missing.
  * Entries are applied as far as they were on the disks of all members, and wait in the log beyond: so no member is ahead of any primary's log.

@@ -1,6 +1,6 @@
 /**
  * The learners of a partition as its primary sees them: the stream of each, whether commits wait for it (counted), and whether it
- * has been declared complete (docs/replication.md, I6).
+ * has been declared complete (docs/internals/replication.md, I6).
  *
  * A learner is counted once it holds everything that was cut for it and lags by little; it is declared while counted, once it has
  * acknowledged the commit index in this epoch, in each epoch anew. Once declared in an epoch it is waited for

@@ -1,6 +1,6 @@
 /**
  * How much of a node's memory cap is held back from writes, so that what makes memory free again never lacks any: deletes, moves,
- * releases, and the rebuilding of segments that are read or released (docs/storage.md).
+ * releases, and the rebuilding of segments that are read or released (docs/internals/storage.md).
  *
  * Counted in units of the segment that a partition of that size opens next. For each partition that a node holds, as primary or as
  * backup: the segment that cleaning moves to, and the bytes of a release in the log. For each group whose parity it holds: two

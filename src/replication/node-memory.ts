@@ -1,5 +1,5 @@
 /**
- * What the data side of a node holds, and what it may still take, under `--max-memory` (docs/storage.md). One for all groups.
+ * What the data side of a node holds, and what it may still take, under `--max-memory` (docs/internals/storage.md). One for all groups.
  *
  * Held is everything that is in use: regions of the pool (raw segments, parity shards, tails), indexes, tables, logs, and the
  * buffers that transfers and rebuilds register. Two further sums are promised and kept free: what open segments may grow to, and

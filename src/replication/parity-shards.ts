@@ -329,7 +329,7 @@ export class ParityShards {
 
 /**
  * What a parity holder does with the sealed and released segments of one partition: folds them into its parity shards and takes them
- * out again (docs/replication.md, I8). Each is one synchronous step, so nobody sees a shard between two states.
+ * out again (docs/internals/replication.md, I8). Each is one synchronous step, so nobody sees a shard between two states.
  */
 export class ParityFolds {
   private readonly shards: ParityShards;

@@ -135,7 +135,7 @@ type PeerState = 'asked' | 'comparing' | 'following';
 
 /**
  * What a primary knows of one backup or learner in the current epoch: how far it has acknowledged, what is under way to it.
- * Forgotten with every epoch, since acknowledgements count only in the epoch that they were given in (docs/replication.md, I5).
+ * Forgotten with every epoch, since acknowledgements count only in the epoch that they were given in (docs/internals/replication.md, I5).
  */
 export class PeerProgress {
   readonly member: GroupMember;

@@ -200,7 +200,7 @@ export class PrimaryMemory implements SharedMemory {
   }
 }
 
-/** Segments that a primary has released in its log and keeps until every member has applied that (docs/replication.md, I9). */
+/** Segments that a primary has released in its log and keeps until every member has applied that (docs/internals/replication.md, I9). */
 export class ReleaseQueue {
   private readonly store: PartitionStore;
   /** In order of index. */

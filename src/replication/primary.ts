@@ -1,5 +1,5 @@
 /**
- * The primary of a partition (docs/replication.md; configurations come from outside, as in Lamport, Malkhi, Zhou, "Vertical Paxos
+ * The primary of a partition (docs/internals/replication.md; configurations come from outside, as in Lamport, Malkhi, Zhou, "Vertical Paxos
  * and primary-backup replication", PODC 2009): gives every change the next index, sends it to all backups and learners, and holds
  * it committed when all members, and every learner that it counts, have it.
  *
@@ -484,7 +484,7 @@ export class Primary {
 const TAG_PLACES = 4_096;
 
 /**
- * Up to which index the log has to be committed for what is under a tag to be (docs/replication.md, I7). Tags that end alike share a place: an
+ * Up to which index the log has to be committed for what is under a tag to be (docs/internals/replication.md, I7). Tags that end alike share a place: an
  * answer about one may then wait for the other, which does no harm.
  */
 class NewestChanges {

@@ -1,5 +1,5 @@
 /**
- * A backup or learner of a partition (docs/replication.md): takes the primary's log, applies what it is told to be committed,
+ * A backup or learner of a partition (docs/internals/replication.md): takes the primary's log, applies what it is told to be committed,
  * acknowledges. A learner first takes the beginning of its stream, and the segments in between (I12).
  *
  * State: a PartitionState whose store is the state at appliedIndex; entries behind it wait in the log, where a primary of a later

@@ -1,5 +1,5 @@
 /**
- * The primary's side of a learner's stream (docs/replication.md, I12): first the list of sealed segments and the open ones, cut together; then,
+ * The primary's side of a learner's stream (docs/internals/replication.md, I12): first the list of sealed segments and the open ones, cut together; then,
  * when the learner has said which of them it has from before, one sealed segment after the other between the Appends: first
  * the facts of those that it has, then the others with their bytes. Lives once: when anything of it may be lost, the learner joins
  * again under another joinIndex and gets another stream, in which what it has taken in counts as what it has from before.

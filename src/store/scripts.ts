@@ -56,7 +56,7 @@ export class KeyNeeded extends Error {
  */
 export type BuiltKeys = (key: Uint8Array) => boolean;
 
-/** A script that goes through so much that it takes many turns, on a draft of its own (docs/replication.md, I27). */
+/** A script that goes through so much that it takes many turns, on a draft of its own (docs/internals/replication.md, I27). */
 export interface LongScript {
   /** Works for a few milliseconds. Undefined: there is more to do. Throws KeyNeeded. */
   step(): ScriptAnswer | undefined;

@@ -2,7 +2,7 @@
  * The store as the state machine of a node sees it: writes are applied in log order, and two stores that were fed the
  * same writes at the same log times are equal (`stateHash`). Implementations are pure and synchronous.
  *
- * Time is the log's: it moves only by `advanceTime`, and never back (docs/raft.md). A key whose time to live has
+ * Time is the log's: it moves only by `advanceTime`, and never back (docs/internals/raft.md). A key whose time to live has
  * run out by the log's time does not exist.
  */
 import type { MemoryRules } from './reclaim/memory-cap.js';

@@ -3,7 +3,7 @@ import { status } from '@grpc/grpc-js';
 import { describe, expect, test } from 'vitest';
 import { DcacheError, ERRORS, ERROR_CODES, EXIT_CODES, asDcacheError, isErrorCode } from '../../src/base/errors.js';
 
-const PAGE = new URL('../../docs/errors.md', import.meta.url);
+const PAGE = new URL('../../docs/reference/errors.md', import.meta.url);
 const PROTO = readFileSync(new URL('../../proto/dcache/v1/kv.proto', import.meta.url), 'utf8');
 
 describe('every row of the table', () => {

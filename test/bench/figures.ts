@@ -1,5 +1,5 @@
 /**
- * `npm run bench -- figures`: the table of README and docs/performance.md. What one program gets from dcache by the clients that people use, beside Redis
+ * `npm run bench -- figures`: the table of README and docs/reference/performance.md. What one program gets from dcache by the clients that people use, beside Redis
  * alone, Redis with a replica that each set waits for, memcached and etcd: sets and gets of 100 bytes on one connection, with 1, 8 and 64 in flight and 16
  * in a pipeline, and the processor time of all nodes for each. Whoever is not installed is left out. Systems take turns within each round. Linux only. Options:
  *

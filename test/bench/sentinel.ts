@@ -68,7 +68,7 @@ async function startRedis(): Promise<System> {
   };
 }
 
-/** Uses the settings that docs/client-failover.md recommends. */
+/** Uses the settings that docs/guides/client-failover.md recommends. */
 function connect({ sentinelPorts }: System): Redis {
   const redis = new Redis({
     name: MASTER_NAME,

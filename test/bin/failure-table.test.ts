@@ -1,14 +1,14 @@
-/** docs/testing.md lists which tests prove that each failure is borne: they have to be there. */
+/** docs/internals/testing.md lists which tests prove that each failure is borne: they have to be there. */
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { ECC_FAULTS, RAFT_FAULTS } from '../simulator/fault-counts.js';
 
 const TESTS = join(import.meta.dirname, '..');
-const HEADING = '## Failures, and what proves that they are borne';
+const HEADING = '## Failure coverage';
 const LEAST_ROWS = 24;
 
-const text = readFileSync(join(TESTS, '../docs/testing.md'), 'utf8');
+const text = readFileSync(join(TESTS, '../docs/internals/testing.md'), 'utf8');
 const section = text.slice(text.indexOf(HEADING)).split(/^## /m)[1] ?? '';
 const rows = section
   .split('\n')

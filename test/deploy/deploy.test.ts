@@ -200,7 +200,7 @@ describe('whoever starts and stops nodes', () => {
 
   it('never stops all of them by a command that the manual names for starting them', () => {
     const pages = ['README.md', 'deploy/README.md', 'deploy/compose.ecc.yaml', 'deploy/compose.raft.yaml'];
-    const manual = [...pages, 'docs/operations.md', 'docs/upgrade.md'].map(read).join('\n');
+    const manual = [...pages, 'docs/operations/deployment.md', 'docs/operations/upgrade.md'].map(read).join('\n');
     const commands = manual.match(/docker compose -f \S+ up .*/g) ?? [];
     expect(commands.length).toBeGreaterThan(4);
     for (const command of commands) expect(command).toMatch(/--no-recreate|--no-deps n\$i/);

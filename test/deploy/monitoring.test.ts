@@ -65,10 +65,10 @@ test.each(rules.filter(({ expr }) => expr.includes('increase(')).map(({ alert, e
 );
 
 test('each alert names its paragraph in the manual, and each paragraph has its alert', () => {
-  const headings = [...read('docs/alerts.md').matchAll(/^## (.*)$/gm)].map(([, heading = '']) => heading);
+  const headings = [...read('docs/operations/alerts.md').matchAll(/^## (.*)$/gm)].map(([, heading = '']) => heading);
   expect(rules.map(({ alert }) => alert)).toEqual(headings);
   for (const { alert, annotations } of rules) {
-    expect(annotations.runbook).toBe(`docs/alerts.md#${alert.toLowerCase()}`);
+    expect(annotations.runbook).toBe(`docs/operations/alerts.md#${alert.toLowerCase()}`);
     expect(annotations.summary).not.toBe('');
   }
 });

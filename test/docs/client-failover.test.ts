@@ -1,4 +1,4 @@
-/** Runs the JavaScript settings of docs/client-failover.md with each supported client version, and takes their master away. */
+/** Runs the JavaScript settings of docs/guides/client-failover.md with each supported client version, and takes their master away. */
 import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
@@ -21,7 +21,7 @@ for (;;) {
   await new Promise((resolve) => setTimeout(resolve, 100));
 }`;
 
-const page = readFileSync(join(ROOT, 'docs/client-failover.md'), 'utf8');
+const page = readFileSync(join(ROOT, 'docs/guides/client-failover.md'), 'utf8');
 const examples = [...page.matchAll(/^```js\n([^]*?)^```/gm)].map(([, code = '']) => ({
   code,
   imported: /from '(\w+)'/.exec(code)?.[1] ?? '',

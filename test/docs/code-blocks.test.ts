@@ -1,6 +1,6 @@
-/** Somebody new types what the code blocks of these pages say, from top to bottom, in an empty folder. */
+/** Runs the code blocks of the pages that need only a local cluster, from top to bottom, in an empty directory. */
 import { spawnSync } from 'node:child_process';
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { delimiter, join } from 'node:path';
 import ts from 'typescript';
@@ -11,22 +11,15 @@ import { clientDialer } from '../../src/security/client-dialer.js';
 import { takeDefaultPorts } from '../process/default-places.js';
 import { Child } from '../support/child.js';
 import { PATIENCE_MS, until } from '../support/until.js';
+import { blocksOf, ROOT } from './pages.js';
 
-const ROOT = join(import.meta.dirname, '../..');
-const PAGES = ['README.md', 'docs/clients.md'];
-
-interface Block {
-  /** js, ts, or sh for what is indented. */
-  readonly language: string;
-  readonly text: string;
-}
-
-function blocksOf(page: string): Block[] {
-  const text = readFileSync(join(ROOT, page), 'utf8');
-  return [...text.matchAll(/^```(\w+)\n([^]*?)^```|(?<=\n\n)((?: {4}.*\n)+)/gm)].map(
-    ([, language = 'sh', fenced = '', indented]) => ({ language, text: indented?.replace(/^ {4}/gm, '') ?? fenced }),
-  );
-}
+const PAGES = [
+  'README.md',
+  'docs/guides/node-client.md',
+  'docs/guides/redis-compatibility.md',
+  'docs/guides/data-types.md',
+  'docs/guides/scripting.md',
+];
 
 interface Typed {
   readonly command: string;

@@ -1,54 +1,92 @@
-/** Links of the manual lead somewhere: to a file that is there, and to a heading that it has. */
-import { readdirSync, readFileSync, existsSync } from 'node:fs';
+/** Checks that links and paths in the manual resolve, in a clone and in both packages, and that the source's references to the manual do. */
+import { existsSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
-import { fileURLToPath } from 'node:url';
-import { expect, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
+import { filesUnder, headingsOf, PAGES, proseOf, read, ROOT } from './pages.js';
 
-const ROOT = fileURLToPath(new URL('../..', import.meta.url));
-const PAGES = [
-  ...readdirSync(ROOT).filter((name) => name.endsWith('.md')),
-  ...readdirSync(join(ROOT, 'docs')).map((name) => `docs/${name}`),
-  'deploy/README.md',
-  'deploy/executable.md',
-];
-/** It becomes the README.md of the folder that `npm run package` makes. */
-const OF_PACKAGE = 'deploy/executable.md';
+/** This page becomes the README.md next to the single executable, so its links start at the root. */
+const EXECUTABLE_README = 'deploy/executable.md';
 
 interface Link {
   readonly text: string;
   readonly path: string;
-  readonly heading: string | undefined;
+  readonly anchor: string | undefined;
 }
 
 function linksOf(page: string): Link[] {
-  const text = readFileSync(join(ROOT, page), 'utf8').replace(/^```.*?^```/gms, '');
-  return [...text.matchAll(/\]\(([^)\s]+)\)/g)]
+  const base = join(ROOT, page === EXECUTABLE_README ? '.' : dirname(page));
+  return [...proseOf(page).matchAll(/\]\(([^)\s]+)\)/g)]
     .map(([, target = '']) => target)
     .filter((target) => !/^[a-z]+:/.test(target))
     .map((target) => {
-      const [path = '', heading] = target.split('#');
-      return {
-        text: target,
-        path: path === '' ? page : relative(ROOT, join(ROOT, page === OF_PACKAGE ? '.' : dirname(page), path)),
-        heading,
-      };
+      const [path = '', anchor] = target.split('#');
+      return { text: `${page}: ${target}`, path: path === '' ? page : relative(ROOT, join(base, path)), anchor };
     });
 }
 
-/** As GitHub names them. */
-function headingsOf(page: string): string[] {
-  return [...readFileSync(join(ROOT, page), 'utf8').matchAll(/^#+ (.+)$/gm)].map(([, title = '']) =>
-    title
+/** Derives anchors from headings as GitHub does. */
+function anchorsOf(page: string): string[] {
+  return headingsOf(page).map((heading) =>
+    heading
       .toLowerCase()
       .replace(/[^\p{L}\p{N} _-]/gu, '')
       .replaceAll(' ', '-'),
   );
 }
 
-test.each(PAGES)('%s', (page) => {
-  const broken = linksOf(page).filter(({ path, heading }) => {
-    if (!existsSync(join(ROOT, path))) return true;
-    return heading !== undefined && path.endsWith('.md') && !headingsOf(path).includes(heading);
+function brokenAmong(links: readonly Link[]): string[] {
+  const isBroken = ({ path, anchor }: Link): boolean =>
+    !existsSync(join(ROOT, path)) ||
+    (anchor !== undefined && path.endsWith('.md') && !anchorsOf(path).includes(anchor));
+  return links.filter(isBroken).map(({ text }) => text);
+}
+
+/** Returns the links that leave a package which consists of these files and directories. */
+function linksLeaving(contents: readonly string[]): string[] {
+  const isPacked = (path: string): boolean => contents.some((entry) => path === entry || path.startsWith(`${entry}/`));
+  return PAGES.filter(isPacked)
+    .flatMap(linksOf)
+    .filter(({ path }) => !isPacked(path))
+    .map(({ text }) => text);
+}
+
+describe.each(PAGES)('%s', (page) => {
+  test('links to existing files and headings', () => {
+    expect(brokenAmong(linksOf(page))).toEqual([]);
   });
-  expect(broken.map(({ text }) => text)).toEqual([]);
+
+  test('names existing source files', () => {
+    const paths = proseOf(page).match(/(?<=`)(?:src|test|bin)\/[a-z\d./-]*(?=`)/g) ?? [];
+    expect(paths.filter((path) => !existsSync(join(ROOT, path)))).toEqual([]);
+  });
+});
+
+test('the index lists every page of the manual', () => {
+  const listed = ['docs/README.md', ...linksOf('docs/README.md').map(({ path }) => path)];
+  expect(PAGES.filter((page) => page.startsWith('docs/') && !listed.includes(page))).toEqual([]);
+});
+
+test('links stay inside the npm package', () => {
+  const { files } = JSON.parse(read('package.json')) as { readonly files: readonly string[] };
+  // npm packs these two without their being listed.
+  expect(linksLeaving([...files, 'README.md', 'LICENSE'])).toEqual([]);
+});
+
+test('links stay inside the tarball of the single executable', () => {
+  const [, table = ''] = /const BESIDE = \{([^}]*)\}/.exec(read('bin/package.mjs')) ?? [];
+  const sources = [...table.matchAll(/: '([^']+)'/g)].map(([, path = '']) => path);
+  expect(sources).toContain('docs');
+  expect(linksLeaving(sources)).toEqual([]);
+});
+
+test('code and deployment files refer to existing pages and headings', () => {
+  const files = ['src', 'bin', 'deploy', 'proto', 'test'].flatMap(filesUnder).filter((path) => !path.endsWith('.md'));
+  const mentions = files.flatMap((file) =>
+    [...read(file).matchAll(/\b(docs\/[a-z/-]+\.md)(?:#([a-z-]+))?/g)].map(([mention, path = '', anchor]) => ({
+      text: `${file}: ${mention}`,
+      path,
+      anchor,
+    })),
+  );
+  expect(brokenAmong(mentions)).toEqual([]);
 });

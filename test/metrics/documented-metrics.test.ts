@@ -1,4 +1,4 @@
-/** docs/metrics.md is generated from the table of metrics, so a row that no code feeds would document a metric that does not exist. */
+/** docs/reference/metrics.md is generated from the table of metrics, so a row that no code feeds would document a metric that does not exist. */
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';

@@ -35,7 +35,7 @@ describe('the memory limit of a cgroup', () => {
 });
 
 describe('without --max-memory', () => {
-  test('the limit leaves room for the process, as docs/memory.md lists it', () => {
+  test('the limit leaves room for the process, as docs/operations/sizing.md lists it', () => {
     expect([260, 512, 1_024, 4_096, Infinity].map((mib) => limitMib(mib))).toEqual([44, 161, 622, 3_387, Infinity]);
   });
 

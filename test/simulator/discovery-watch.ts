@@ -1,5 +1,5 @@
 /**
- * Checks Sentinel discovery (docs/raft.md): a version identifies one directory, no node goes back to an older one, the master name stays
+ * Checks Sentinel discovery (docs/internals/raft.md): a version identifies one directory, no node goes back to an older one, the master name stays
  * on a node that is up, and a healed cluster agrees. An operator requests a failover now and then.
  */
 import { isDeepStrictEqual } from 'node:util';

@@ -1,7 +1,7 @@
 /**
  * Notices that the main thread hangs while this one lives. A leader whose main thread hangs would go on sending heartbeats
  * and answer nobody; so it hands leadership over and falls silent, and a node in that state does not campaign. In ecc mode it
- * would be taken for alive; so after one lease time it sends no heartbeats of its own (docs/raft.md).
+ * would be taken for alive; so after one lease time it sends no heartbeats of its own (docs/internals/raft.md).
  */
 export class MainWatchdog {
   private readonly pulse: () => number;

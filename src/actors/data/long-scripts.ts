@@ -1,5 +1,5 @@
 /**
- * A script that runs in turns, in either mode (docs/replication.md, I27). Everything else is served meanwhile, but for scripts that declare one of its
+ * A script that runs in turns, in either mode (docs/internals/replication.md, I27). Everything else is served meanwhile, but for scripts that declare one of its
  * keys: they would make it begin anew, as any write does to a key that it has looked at. There is one at a time, since each may hold much memory.
  */
 import { toLatin1 } from '../../base/bytes.js';

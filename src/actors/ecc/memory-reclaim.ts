@@ -1,6 +1,6 @@
 /**
  * Makes memory free at a node that has too little, in the partitions that it leads: there cleaning and eviction free raw segments of
- * this very node, where elsewhere they might free nothing here (docs/storage.md). In small steps, as what they set off is
+ * this very node, where elsewhere they might free nothing here (docs/internals/storage.md). In small steps, as what they set off is
  * applied by the other members; when no partition has anything to gain, the node is full and tells so.
  *
  * With `lru`, values end only in the partitions that have the coldest ones of the node. If each gave as much, those that have little would lose

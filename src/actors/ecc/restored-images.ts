@@ -1,5 +1,5 @@
 /**
- * The images of groups that a process has read from its disk, each until the map says what it is good for (docs/replication.md, I29): to go on with
+ * The images of groups that a process has read from its disk, each until the map says what it is good for (docs/internals/replication.md, I29): to go on with
  * a life, to be spared a transfer, or for nothing. Until then the node has no replica of that group, and so answers nothing about it.
  */
 import type { ClusterId } from '../../base/ids.js';

@@ -1,4 +1,4 @@
-/** The log time of raft mode as this node sees it (docs/replication.md, I34). */
+/** The log time of raft mode as this node sees it (docs/internals/replication.md, I34). */
 import { CLOCK_ENTRY_INTERVAL_MS, LogClock, type LogClockDeps, type LogTime } from '../../store/log/log-clock.js';
 import type { KvStore } from '../../store/store.js';
 

@@ -418,7 +418,7 @@ export class Router extends RequestRouter<RouterDeps> {
     });
   }
 
-  /** Expiry is a decision of the leader's clock that goes through the log (docs/replication.md, I2), and so is the memory cap. */
+  /** Expiry is a decision of the leader's clock that goes through the log (docs/internals/replication.md, I2), and so is the memory cap. */
   private maybeProposeUpkeep(): void {
     const repacking = this.deps.compression?.repacking;
     if (!this.leads()) return repacking?.onFollowing();

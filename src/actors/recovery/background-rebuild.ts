@@ -1,5 +1,5 @@
 /**
- * Rebuilds the segments of a holder that stays away, on the acting primary, before anybody asks for them (docs/replication.md,
+ * Rebuilds the segments of a holder that stays away, on the acting primary, before anybody asks for them (docs/internals/replication.md,
  * "Degraded read"): most absences are restarts, so it begins after a delay, goes on one segment at a time while no request waits for one,
  * and stops where the memory for it ends. It is given up with the primaryship, when the holder is back. One for each group.
  */

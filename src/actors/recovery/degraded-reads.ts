@@ -1,6 +1,6 @@
 /**
  * Gives sealed segments whose bytes are not here, since this node has folded or lost them, their bytes back, from what the other
- * in-sync nodes of the group have of the stripe (docs/replication.md, I10). Asks all of them (shard-fetcher.ts)
+ * in-sync nodes of the group have of the stripe (docs/internals/replication.md, I10). Asks all of them (shard-fetcher.ts)
  * and uses the first sufficient set of answers (segment-solver.ts). What is not determined yet is asked for again after a pause,
  * with everything read afresh, since stripes change meanwhile.
  *

@@ -1,5 +1,5 @@
 /**
- * After a declared loss, gives up what nobody can decode any more in the partitions that this node leads in place of their holders (docs/replication.md): its segments end at all members by one log entry (`lose`), with every key in them, and their parity shards
+ * After a declared loss, gives up what nobody can decode any more in the partitions that this node leads in place of their holders (docs/internals/replication.md): its segments end at all members by one log entry (`lose`), with every key in them, and their parity shards
  * begin anew. Until then such keys can be neither read nor written; afterwards they are misses, and the map tells of the loss.
  *
  * Less than a member can be lost: a bit flips in the last shard that a stripe has to spare, while one of its segments is missing. Then no node is

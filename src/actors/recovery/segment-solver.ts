@@ -1,6 +1,6 @@
 /**
  * Makes the bytes of one sealed segment out of what has been heard of its stripe: takes them as they are where somebody has them, else
- * solves for them, another subset of the shards after each result whose checksum is wrong (docs/replication.md, I10). Whoever gave a shard to
+ * solves for them, another subset of the shards after each result whose checksum is wrong (docs/internals/replication.md, I10). Whoever gave a shard to
  * a wrong result is under suspicion.
  */
 import type { NodeId } from '../../base/ids.js';

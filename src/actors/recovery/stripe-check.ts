@@ -1,5 +1,5 @@
 /**
- * Checks what this node holds of one stripe, and mends what is wrong (docs/replication.md, scrub): sealed segments by their checksums,
+ * Checks what this node holds of one stripe, and mends what is wrong (docs/internals/replication.md, scrub): sealed segments by their checksums,
  * its own parity shard against the segments that it records.
  *
  * A wrong segment is dropped at once, so that nobody is answered from it, and rebuilt from the others. A parity shard is computed anew

@@ -1,5 +1,5 @@
 /**
- * Notices a disk that hangs instead of returning an error (docs/replication.md, I38). Pure: it is told of flushes and of the time.
+ * Notices a disk that hangs instead of returning an error (docs/internals/replication.md, I38). Pure: it is told of flushes and of the time.
  *
  * After an overdue flush the disk is on probation until another flush completes in time. Otherwise a disk that is always too slow
  * would take its node in and out of its groups for ever.

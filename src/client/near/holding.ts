@@ -1,5 +1,5 @@
 /**
- * What a near cache holds of one node, over one link (docs/replication.md, I30). It has no socket and no timer, so that the simulator runs it too.
+ * What a near cache holds of one node, over one link (docs/internals/replication.md, I30). It has no socket and no timer, so that the simulator runs it too.
  * A promise counts from when it was asked for: however long the answer takes, it ends here before it does at the node.
  */
 import { isAscii } from 'node:buffer';

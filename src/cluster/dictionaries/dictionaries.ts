@@ -2,7 +2,7 @@
  * The dictionaries that values are packed with (compression/value-packer.ts). Replicated like the list of nodes: they change only by entries of the
  * Raft log, so they are equal on all nodes at equal index.
  *
- * Values are packed with the newest, and read with any. Each has a number that no other ever gets. See docs/replication.md, I20 to I22.
+ * Values are packed with the newest, and read with any. Each has a number that no other ever gets. See docs/internals/replication.md, I20 to I22.
  */
 import { LIMITS } from '../../base/limits.js';
 import type { ClusterMap, GroupMember } from '../map/cluster-map.js';

@@ -1,5 +1,5 @@
 /**
- * The protocol that keeps the directory equal on all nodes (docs/raft.md, "Sentinel discovery").
+ * The protocol that keeps the directory equal on all nodes (docs/internals/raft.md, "Sentinel discovery").
  *
  * Each node reports to the Raft leader until the directory reflects its report. The leader derives liveness from Raft's own responses,
  * assigns the names, and sends the directory after each change and at a regular interval. Time is counted in Raft ticks, so a node that

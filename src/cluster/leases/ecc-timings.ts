@@ -1,4 +1,4 @@
-/** The times of ecc mode's control plane (docs/replication.md), and the relations between them that keep leases safe. */
+/** The times of ecc mode's control plane (docs/internals/replication.md), and the relations between them that keep leases safe. */
 import { DcacheError } from '../../base/errors.js';
 
 export interface EccTimings {

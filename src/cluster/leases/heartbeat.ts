@@ -1,5 +1,5 @@
 /**
- * What a node tells the Raft leader in regular intervals, and what it is answered (docs/replication.md). Travels between control
+ * What a node tells the Raft leader in regular intervals, and what it is answered (docs/internals/replication.md). Travels between control
  * threads; what is about data comes from the node's main thread, by its last report.
  */
 import type { Incarnation, NodeId } from '../../base/ids.js';

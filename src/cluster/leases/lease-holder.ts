@@ -1,5 +1,5 @@
 /**
- * A node's side of its lease (docs/replication.md, I4). A grant counts from when its heartbeat was *sent*, so that a reply that was long
+ * A node's side of its lease (docs/internals/replication.md, I4). A grant counts from when its heartbeat was *sent*, so that a reply that was long
  * under way shortens the lease rather than stretching it; only the sender knows that time, and keeps it here.
  */
 import { assert } from '../../base/assert.js';

@@ -1,5 +1,5 @@
 /**
- * The Raft leader's side of leases (docs/replication.md, I4 b and c): decides on each heartbeat whether it is answered with a lease, knows
+ * The Raft leader's side of leases (docs/internals/replication.md, I4 b and c): decides on each heartbeat whether it is answered with a lease, knows
  * until when each process life may hold one, and asks primaries to let go. Begun afresh with every term of leading: what an
  * earlier leader granted is not in it, which is what the quiet time of map-planner.ts is for (I4 d).
  *

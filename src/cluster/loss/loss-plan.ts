@@ -1,5 +1,5 @@
 /**
- * Groups that have lost more than the code can bear, and the command that declares it (docs/replication.md). Pure:
+ * Groups that have lost more than the code can bear, and the command that declares it (docs/internals/replication.md). Pure:
  * the map and what the Raft leader has observed in.
  *
  * A group is in *trouble* while fewer of its in-sync members are up than it needs (`neededMembers`): nobody can leave it, so

@@ -1,5 +1,5 @@
 /**
- * Who goes on with the life of a process that was stopped (docs/replication.md, I29). Pure: the map and what the Raft leader has observed in.
+ * Who goes on with the life of a process that was stopped (docs/internals/replication.md, I29). Pure: the map and what the Raft leader has observed in.
  *
  * The *heir* of a member is a newer life of its node that has read from its disk all that the member held of the group when it ended. To the
  * others it is as if the member had only been paused. An heir gives its file up when it is put in, so that is done only when it is of use.

@@ -1,5 +1,5 @@
 /**
- * What the copies that nodes have read from their disks are good for (docs/replication.md, I29, I32, I36 and I37). Nodes describe
+ * What the copies that nodes have read from their disks are good for (docs/internals/replication.md, I29, I32, I36 and I37). Nodes describe
  * their copies in heartbeats; resume-plan.ts and loss-plan.ts decide on them. Pure.
  */
 import type { Incarnation } from '../../base/ids.js';

@@ -392,7 +392,7 @@ function byPosition<Member extends GroupMember>(group: Group, members: readonly 
 }
 
 /**
- * Who leads in place of a data holder that is out of sync (docs/replication.md). Chosen when the holder or the acting node leaves,
+ * Who leads in place of a data holder that is out of sync (docs/internals/replication.md). Chosen when the holder or the acting node leaves,
  * kept until the holder is back, so that a partition changes hands no oftener than it must.
  *
  * `acting` for the holders and in-sync set of `group`, given who was acting before: null where the holder leads; whoever is

@@ -1,5 +1,5 @@
 /**
- * The cluster map of ecc mode: the state of the Raft state machine there (docs/replication.md). Groups of holders, each with one
+ * The cluster map of ecc mode: the state of the Raft state machine there (docs/internals/replication.md). Groups of holders, each with one
  * epoch and one in-sync set; who is primary, backup or learner of a partition follows from it by the functions below, equal on
  * all nodes at equal map index. Changed only by map commands (map-commands.ts).
  *

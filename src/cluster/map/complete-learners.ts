@@ -1,4 +1,4 @@
-/** Learners that may come in sync: everybody whom it takes has declared them complete in the group's present epoch (docs/replication.md, I6). */
+/** Learners that may come in sync: everybody whom it takes has declared them complete in the group's present epoch (docs/internals/replication.md, I6). */
 import { declares, positionsToDeclare } from './apply-map-command.js';
 import type { Group, GroupMember, JoiningMember } from './cluster-map.js';
 import type { AttributedDeclaration } from './map-commands.js';

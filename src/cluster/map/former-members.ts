@@ -1,5 +1,5 @@
 /**
- * When the map begins and ceases to list a former member (docs/replication.md, I35). Pure.
+ * When the map begins and ceases to list a former member (docs/internals/replication.md, I35). Pure.
  *
  * A node that hands over before it shuts down is out of sync, but its image has every committed entry until the group is written to.
  * The list makes that known: primaries commit nothing new while it is not empty, so the first write has to clear it through Raft.

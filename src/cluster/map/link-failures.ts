@@ -1,5 +1,5 @@
 /**
- * Who leaves when two live nodes do not hear each other (docs/replication.md): Appends of one stay unacknowledged by the other
+ * Who leaves when two live nodes do not hear each other (docs/internals/replication.md): Appends of one stay unacknowledged by the other
  * beyond linkTimeoutMs. The leader cannot see which end is sick, only which end has more broken links.
  */
 import type { NodeId } from '../../base/ids.js';

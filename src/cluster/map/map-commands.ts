@@ -7,7 +7,7 @@
 import type { Incarnation, NodeId } from '../../base/ids.js';
 import type { GroupMember } from './cluster-map.js';
 
-/** `by`, primary of `position` in `epoch`, holds a learner to be complete (docs/replication.md, I6). */
+/** `by`, primary of `position` in `epoch`, holds a learner to be complete (docs/internals/replication.md, I6). */
 export interface Declaration {
   readonly group: number;
   readonly position: number;

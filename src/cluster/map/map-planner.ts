@@ -1,5 +1,5 @@
 /**
- * Which change of the map comes next (docs/replication.md). Pure: the map and what the Raft leader has observed in, one command or
+ * Which change of the map comes next (docs/internals/replication.md). Pure: the map and what the Raft leader has observed in, one command or
  * none out. It is proposed through Raft, and its group is planned anew after it has been applied; a second proposal of the same
  * command has no effect (I3).
  *

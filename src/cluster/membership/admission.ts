@@ -9,7 +9,7 @@
  *   raft id that its place in the list gives it and helps to found the cluster ('found'). First members that were not
  *   there join later like everybody else.
  *
- * A majority that has lost its disks together founds a new cluster; that is the loss which raft mode allows (docs/raft.md).
+ * A majority that has lost its disks together founds a new cluster; that is the loss which raft mode allows (docs/internals/raft.md).
  */
 import type { RaftId } from '../../base/ids.js';
 import type { Founder, NodeIdentity } from './node-identity.js';

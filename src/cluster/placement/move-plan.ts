@@ -1,5 +1,5 @@
 /**
- * Which place moves next, so that every zone and every node has its places (docs/replication.md, I17 to I19). Pure, and asked last: whoever is
+ * Which place moves next, so that every zone and every node has its places (docs/internals/replication.md, I17 to I19). Pure, and asked last: whoever is
  * missing comes back first, and a move is never urgent.
  *
  * The cost of a layout is lowest when the holders of each group are spread evenly over zones and then, which never outweighs that, data places,

@@ -56,7 +56,7 @@ const ALL: readonly Absent[] = [
   },
   {
     what: 'Sentinel',
-    why: 'it has [a port of its own](client-failover.md#the-sentinel-port)',
+    why: 'it has [a port of its own](../guides/client-failover.md#the-sentinel-port)',
     reason: 'SENTINEL has a port of its own: --sentinel-listen, 7701 for n1 by default',
     names: 'SENTINEL',
   },

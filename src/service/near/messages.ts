@@ -1,5 +1,5 @@
 /**
- * What a near cache and a node say to each other (docs/replication.md, I30). One link carries both ways in order, and the rule builds on that:
+ * What a near cache and a node say to each other (docs/internals/replication.md, I30). One link carries both ways in order, and the rule builds on that:
  * each `read` and `renew` is answered or put off before the next, and whoever hears that a promise goes on has heard of all recalls before it.
  */
 import type { InvalidatedKeys } from '../../store/watch/invalidations.js';

@@ -1,5 +1,5 @@
 /**
- * One near cache as a node knows it, for as long as its link stands and what it was promised lasts (docs/replication.md, I30). A key is
+ * One near cache as a node knows it, for as long as its link stands and what it was promised lasts (docs/internals/replication.md, I30). A key is
  * read at once or not at all, so that the answer, its promise and later recalls leave in the order in which they were decided.
  */
 import type { Holdable, Holder, NearHolds } from '../../actors/ecc/partition/near-holds.js';

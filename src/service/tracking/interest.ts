@@ -1,7 +1,7 @@
 /**
  * What one node wants to hear of, for its clients that cache what they read, as the node knows it that leads the keys. A key is told of once,
  * a prefix for as long as it is wanted. In ecc mode answers wait until that node has told its clients, as they wait for near caches
- * (docs/replication.md, I30); but these clients have no lease, so a node that hangs is only given up on.
+ * (docs/internals/replication.md, I30); but these clients have no lease, so a node that hangs is only given up on.
  */
 import type { Scheduler } from '../../actors/runtime/scheduler.js';
 import { copyBytes, toLatin1 } from '../../base/bytes.js';

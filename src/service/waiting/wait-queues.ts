@@ -1,5 +1,5 @@
 /**
- * The lines in which the clients of all nodes wait for the keys that this node leads (docs/replication.md, I24). A line hands out turns, not
+ * The lines in which the clients of all nodes wait for the keys that this node leads (docs/internals/replication.md, I24). A line hands out turns, not
  * elements: whose turn it is tries to take something, by a request as any other. So nothing that goes wrong here loses an element or gives
  * it twice.
  *

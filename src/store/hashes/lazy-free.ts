@@ -1,5 +1,5 @@
 /**
- * What is left of large collections that have ended (docs/replication.md, I26). In the step in which a head ends, a record of remains is written that says
+ * What is left of large collections that have ended (docs/internals/replication.md, I26). In the step in which a head ends, a record of remains is written that says
  * what it said. Buckets are cleared in steps from then on, and that record last. No key leads to them, and their run is never given again.
  *
  * How far the clearing has come is no part of the log of ecc mode: the record counts as expired, so the next primary comes upon it, and begins anew. A

@@ -1,6 +1,6 @@
 /**
  * The keys that a long script deletes in the end, as they stand in the log of raft mode: one run of bytes, so that nobody makes an object for each of
- * them in one turn, and replicas can delete them over several (docs/raft.md).
+ * them in one turn, and replicas can delete them over several (docs/internals/raft.md).
  *
  *   deletes := (length(varint) key)*
  */

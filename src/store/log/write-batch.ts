@@ -6,7 +6,7 @@
  *   rules   := 0(1 byte) | (1 | 2)(1 byte) maxBytes(varint, 0: no cap) policy(1 byte)        2: `knowsCollections`
  *   write   := kind(1 byte) fields
  *
- * `timeMs` is the proposing leader's clock; time to live counts from it (docs/raft.md). An empty batch only
+ * `timeMs` is the proposing leader's clock; time to live counts from it (docs/internals/raft.md). An empty batch only
  * moves the time on. The leader's memory rules are in a batch when the store has others. The format is on disk: a change
  * takes a new format number.
  */

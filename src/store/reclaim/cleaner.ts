@@ -132,7 +132,7 @@ export class Cleaner {
 
   /**
    * Empties the segment with the highest number into lower ones, about `budgetBytes` a call, though nothing in it be dead. When all
-   * positions of a group do so, they use the same few stripes, and parity memory comes back (docs/replication.md). False if
+   * positions of a group do so, they use the same few stripes, and parity memory comes back (docs/internals/replication.md). False if
    * every number below is in use.
    */
   compact(budgetBytes: number): boolean {

@@ -6,7 +6,7 @@
  * 65,535 segments of at most 256 KiB, 16 GiB.
  *
  * The size of a segment is a fixed function of its number, and the lowest free number is taken first, so a store that
- * holds little holds small segments (docs/storage.md).
+ * holds little holds small segments (docs/internals/storage.md).
  */
 import { assert } from '../../base/assert.js';
 
@@ -92,7 +92,7 @@ export class SegmentLayout {
   }
 }
 
-/** docs/storage.md: 16 of 4 KiB, 16 of 16 KiB, 32 of 64 KiB, then 256 KiB. */
+/** docs/internals/storage.md: 16 of 4 KiB, 16 of 16 KiB, 32 of 64 KiB, then 256 KiB. */
 export const STANDARD_LAYOUT = new SegmentLayout([
   { count: 16, bytes: 4 * 1024 },
   { count: 16, bytes: 16 * 1024 },

@@ -260,7 +260,7 @@ export function read48(bytes: Uint8Array, at: number): number {
 
 /**
  * A reusable list of records by tag, location and size: what a command supersedes or removes. Sizes and tags travel with
- * locations because a replica that has dropped the bytes of a segment cannot read them there (docs/replication.md).
+ * locations because a replica that has dropped the bytes of a segment cannot read them there (docs/internals/replication.md).
  */
 export class RecordRefs {
   /** How many are listed; the arrays may be longer, so that clearing allocates nothing. */

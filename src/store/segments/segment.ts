@@ -11,7 +11,7 @@ import { type Block, clearBlock, Loan, type SlabPool } from './slab-pool.js';
 export const NO_STRIPE = -1;
 /**
  * `releasing`: given up, without live records, but the bytes are kept and the number is not free, until every replica that may need
- * them has given it up as well (docs/replication.md, I9). Only at a primary of ecc mode.
+ * them has given it up as well (docs/internals/replication.md, I9). Only at a primary of ecc mode.
  */
 export type SegmentState = 'open' | 'sealed' | 'releasing';
 /** What goes into an open segment: new records, or those that cleaning and eviction move. */

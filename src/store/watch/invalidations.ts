@@ -1,5 +1,5 @@
 /**
- * Keys that have changed while somebody may still answer from a copy of them (docs/replication.md, I30). Until each of those has let go, or his
+ * Keys that have changed while somebody may still answer from a copy of them (docs/internals/replication.md, I30). Until each of those has let go, or his
  * time is over, nothing leaves the primary from which the change could be known: to all the world it has not happened yet.
  */
 

@@ -1,7 +1,7 @@
 /**
  * What one store has to say to the table of its node (key-watch.ts). Who watches a key hears at once that it has changed, and reads it as
  * anybody does. Events wait here until the entry of the log is committed that has made them, and only the node that has decided that entry
- * tells them: so each is told at most once, and none of something that a later primary does not have (docs/replication.md, I25).
+ * tells them: so each is told at most once, and none of something that a later primary does not have (docs/internals/replication.md, I25).
  */
 import { copyBytes } from '../../base/bytes.js';
 import type { RemoveReason } from '../segments/location-commands.js';

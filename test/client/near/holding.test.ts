@@ -1,4 +1,4 @@
-/** A near cache and the table of a primary, message by message on virtual time (docs/replication.md, I30). */
+/** A near cache and the table of a primary, message by message on virtual time (docs/internals/replication.md, I30). */
 import { beforeEach, describe, expect, test } from 'vitest';
 import { NearHolds, type NearRules } from '../../../src/actors/ecc/partition/near-holds.js';
 import { messagesIn, type NearCodec, TO_HOLDER, TO_NODE } from '../../../src/links/near/near-codec.js';

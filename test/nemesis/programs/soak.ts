@@ -23,7 +23,7 @@ const COMMANDS = {
   rq: [process.env['PYTHON'] ?? 'python3', join(HERE, 'rq_jobs.py')],
 } as const;
 
-/** Of dcache, as docs/queues.md has them. */
+/** Of dcache, as docs/guides/queues.md has them. */
 const FLAGS = { bullmq: [], celery: ['--redis-hang-up'], rq: ['--redis-hang-up'] } as const;
 
 /** Jobs are added no faster than in this time, so that there are five kills at least. */

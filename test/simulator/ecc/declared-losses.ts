@@ -1,6 +1,6 @@
 /**
  * Losses beyond what is promised, in the runs that are to have one: more memories of a group end at once than parity can bear. Such a
- * run goes on. What is checked then (docs/replication.md):
+ * run goes on. What is checked then (docs/internals/replication.md):
  *
  * - A loss is declared of a group of which too many lives are over, and of no other; it raises the generation by one.
  * - Nothing is presented as missing before: to the history, every key of a partition whose holder is lost may end from the

@@ -1,6 +1,6 @@
 /**
  * Runs in which nodes keep journals: the setting changes, disks fill, and the power of more than m machines is cut. What is checked then
- * (docs/replication.md):
+ * (docs/internals/replication.md):
  *
  * - I31: whenever a member ends, a disk that calls its life whole has all that is committed; nobody comes in sync without being on his disk;
  *   and no file of a journal goes that an image needs.

@@ -1,5 +1,5 @@
 /**
- * Bugs to plant in ecc mode, as those of mutations.mjs. Each breaks an invariant of docs/replication.md. Those with `world:
+ * Bugs to plant in ecc mode, as those of mutations.mjs. Each breaks an invariant of docs/internals/replication.md. Those with `world:
  * 'group'` are hunted in one group under random interleavings (test/replication/group-world.ts), those with `world: 'leases'` in a
  * cluster of nothing but leases and maps (test/cluster/lease-simulation.ts).
  */

@@ -1,4 +1,4 @@
-/** Bugs in what nodes of ecc mode keep on their disks while they run (docs/replication.md, I31, I32, I35, I36 and I38). */
+/** Bugs in what nodes of ecc mode keep on their disks while they run (docs/internals/replication.md, I31, I32, I35, I36 and I38). */
 
 /** @type {readonly import('./mutations.mjs').Mutation[]} */
 export const JOURNAL_MUTATIONS = [

@@ -1,6 +1,6 @@
 /**
  * Tells the Raft leader in regular intervals that this node lives, and what its main thread reports, and publishes the leases
- * that come back (docs/replication.md). Runs on every node, the leader included.
+ * that come back (docs/internals/replication.md). Runs on every node, the leader included.
  *
  * A lease counts from when its heartbeat was sent. When the main thread hangs, nothing is sent: the lease runs out, and the
  * leader takes this node out of its groups.

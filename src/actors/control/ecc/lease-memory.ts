@@ -75,7 +75,7 @@ export interface LeaseReaderDeps {
 }
 
 /**
- * The main thread's view of the lease that the control thread holds for this node (docs/replication.md, I4). A grant comes with a map
+ * The main thread's view of the lease that the control thread holds for this node (docs/internals/replication.md, I4). A grant comes with a map
  * index and counts from when this thread has itself applied the map that far; one that does not count yet does not end an
  * earlier one.
  *

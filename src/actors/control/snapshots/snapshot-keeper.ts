@@ -1,6 +1,6 @@
 /**
  * Snapshots on the control side: says when one is due, names it in the log once its file is durable, forgets the entries that
- * it covers and the files that it replaces (docs/raft.md, I0).
+ * it covers and the files that it replaces (docs/internals/raft.md, I0).
  *
  * The state is cut on the main thread, which applies entries a little later than this side sees them; so what the list of
  * nodes, the cluster map, the users and the configuration were at the cut is looked up in a short history.

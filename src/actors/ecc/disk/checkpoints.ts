@@ -1,6 +1,6 @@
 /**
  * Keeps what a node holds on its disk while it runs, with `--persist always` and `everysec`: an image of each group, and the journal since it was cut
- * (docs/replication.md, I31 and I32). Begins and ends the journal with the setting, cuts images one at a time, the oldest first, and so lets the
+ * (docs/internals/replication.md, I31 and I32). Begins and ends the journal with the setting, cuts images one at a time, the oldest first, and so lets the
  * journal's old files go.
  *
  * An image is cut of what is committed, and takes the place of the one before when all members have flushed as far: no disk is ever ahead of the

@@ -1,6 +1,6 @@
 /**
  * Lets writes of one partition through while all members have room for what they cost; otherwise they wait while memory is being
- * made free, and are refused when none will be: before anything has changed (docs/storage.md).
+ * made free, and are refused when none will be: before anything has changed (docs/internals/storage.md).
  *
  * A refusal rests on what every member has told since a moment ago, and on nothing older: a write that finds old news asks. A member
  * that has not told anything yet is no reason to say that memory is full: the write waits for it as for an acknowledgement.

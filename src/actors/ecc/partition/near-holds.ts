@@ -1,5 +1,5 @@
 /**
- * Who holds which keys of one partition near, and until when (docs/replication.md, I30). It belongs to the node's place in the group, not to a
+ * Who holds which keys of one partition near, and until when (docs/internals/replication.md, I30). It belongs to the node's place in the group, not to a
  * primaryship: what one has promised binds the next one here, which waits for no lease.
  *
  * Invariant: of each key that a holder may answer from its copy, either the pair is in the table, or a recall is open.

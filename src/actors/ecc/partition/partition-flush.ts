@@ -1,4 +1,4 @@
-/** Ends the keys of one partition that this node leads: by one entry where all of them go (docs/replication.md, I23), else a chunk a turn. */
+/** Ends the keys of one partition that this node leads: by one entry where all of them go (docs/internals/replication.md, I23), else a chunk a turn. */
 import { ALL_DATABASES } from '../../../store/databases.js';
 import { FIRST_TAG } from '../../../store/index/hash-index.js';
 import { removeKeys } from '../../../store/remove-keys.js';

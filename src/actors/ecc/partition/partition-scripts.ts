@@ -1,4 +1,4 @@
-/** Runs scripts where their keys are led: each on a copy of its keys, and what has come of it is carried out in the same turn (docs/replication.md, I27). */
+/** Runs scripts where their keys are led: each on a copy of its keys, and what has come of it is carried out in the same turn (docs/internals/replication.md, I27). */
 import { bytesEqual } from '../../../base/bytes.js';
 import { slotOf } from '../../../cluster/slots.js';
 import type { ReadKey } from '../../../store/overlay/transaction-overlay.js';

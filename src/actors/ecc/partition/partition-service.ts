@@ -1,5 +1,5 @@
 /**
- * Answers the requests for one partition while this node is its primary (docs/replication.md). Gets and sets of small values are decided here, all others
+ * Answers the requests for one partition while this node is its primary (docs/internals/replication.md). Gets and sets of small values are decided here, all others
  * in slow-path.ts.
  *
  * A request is decided in one turn on the newest state, committed or not, and its answer waits until everything that it looked

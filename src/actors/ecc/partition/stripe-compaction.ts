@@ -1,5 +1,5 @@
 /**
- * Decides when a primary compacts stripes although memory is not short (docs/storage.md). New segments take the lowest free numbers, so
+ * Decides when a primary compacts stripes although memory is not short (docs/internals/storage.md). New segments take the lowest free numbers, so
  * writes fill gaps for nothing: compaction is for the gaps that the current rate of writes leaves open.
  */
 import type { Scheduler } from '../../runtime/scheduler.js';
