@@ -132,7 +132,7 @@ await runMain(async (args) => {
     return 0;
   }
   if (!/^[1-9][0-9]*$/.test(values['max-seeds'] ?? '1')) {
-    throw new ToolError(`--max-seeds takes a whole number from 1 up, not "${values['max-seeds']}".`, 2);
+    throw new ToolError(`--max-seeds takes an integer from 1 up, not "${values['max-seeds']}".`, 2);
   }
   const modes = values.mode === undefined ? Object.keys(MODES) : [values.mode];
   if (modes.some((name) => MODES[name] === undefined)) {

@@ -1,4 +1,4 @@
-# Alerts for Prometheus. Each names its paragraph in docs/operations/alerts.md. `up` is that of the scrape: the job of the nodes is "dcache".
+# Alerts for Prometheus. Each links to its runbook in docs/operations/alerts.md. The rules expect the scrape job "dcache".
 groups:
   - name: dcache
     rules:
@@ -7,34 +7,34 @@ groups:
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: '{{ $labels.instance }} does not answer'
+          summary: '{{ $labels.instance }} is unreachable'
           runbook: docs/operations/alerts.md#dcachenodedown
       - alert: DcacheNoLeader
         expr: dcache_raft_has_leader == 0
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: '{{ $labels.instance }} knows no leader'
+          summary: '{{ $labels.instance }} has no Raft leader'
           runbook: docs/operations/alerts.md#dcachenoleader
       - alert: DcacheLessRedundant
         expr: dcache_groups_in_sync < dcache_groups
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: 'one more failure is borne less in some groups'
+          summary: 'some groups have reduced redundancy'
           runbook: docs/operations/alerts.md#dcachelessredundant
       - alert: DcacheDataLost
         expr: dcache_lost_groups > 0
         labels: { severity: critical }
         annotations:
-          summary: '{{ $value }} groups have lost more than the code can bear'
+          summary: '{{ $value }} groups have lost more shards than the erasure code tolerates'
           runbook: docs/operations/alerts.md#dcachedatalost
       - alert: DcacheLossNotAcknowledged
         expr: dcache_loss_unacknowledged_groups > 0
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: 'the cluster has begun empty, has gone back to its disks, or a loss was declared ({{ $labels.loss }})'
+          summary: 'unacknowledged data loss: a cold start, a rollback to disk or a declared loss ({{ $labels.loss }})'
           runbook: docs/operations/alerts.md#dcachelossnotacknowledged
       - alert: DcacheRequestsFail
         expr: >-
@@ -43,7 +43,7 @@ groups:
         for: 5m
         labels: { severity: critical }
         annotations:
-          summary: 'more than one request of a hundred fails'
+          summary: 'more than 1% of requests fail'
           runbook: docs/operations/alerts.md#dcacherequestsfail
       - alert: DcacheSlowNode
         expr: >-
@@ -59,7 +59,7 @@ groups:
         expr: increase(dcache_refused_writes_total[5m]) > 0
         labels: { severity: critical }
         annotations:
-          summary: '{{ $labels.instance }} refuses writes: a node is at its --max-memory'
+          summary: '{{ $labels.instance }} rejects writes: a node is at its --max-memory'
           runbook: docs/operations/alerts.md#dcachewritesrefused
       - alert: DcacheMemoryAlmostFull
         expr: >-
@@ -73,30 +73,30 @@ groups:
         expr: dcache_disk_bytes{of="needed"} > ignoring(of) dcache_disk_bytes{of="free"}
         labels: { severity: warning }
         annotations:
-          summary: '{{ $labels.instance }} has no room to write its values'
+          summary: '{{ $labels.instance }} has too little disk space for its values'
           runbook: docs/operations/alerts.md#dcachedisktoosmall
       - alert: DcacheValuesNotOnDisk
         expr: dcache_unsaved_groups > 0
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: '{{ $labels.instance }} has values that a power cut would take from it'
+          summary: '{{ $labels.instance }} has values that are not on disk and would be lost in a power failure'
           runbook: docs/operations/alerts.md#dcachevaluesnotondisk
       - alert: DcacheDamagedShards
         expr: increase(dcache_scrubbed_shards_total{finding="unmended"}[1h]) > 0
         labels: { severity: warning }
         annotations:
-          summary: '{{ $labels.instance }} has found damage that it could not mend'
+          summary: '{{ $labels.instance }} has found corrupt shards that it could not repair'
           runbook: docs/operations/alerts.md#dcachedamagedshards
       - alert: DcacheCertificateEnds
         expr: dcache_certificate_days_left < 14
         labels: { severity: warning }
         annotations:
-          summary: 'a certificate of {{ $labels.instance }} ends in {{ $value }} days'
+          summary: 'a certificate of {{ $labels.instance }} expires in {{ $value }} days'
           runbook: docs/operations/alerts.md#dcachecertificateends
       - alert: DcacheWrongPasswords
         expr: increase(dcache_failed_logins_total[5m]) > 50
         labels: { severity: warning }
         annotations:
-          summary: 'somebody tries passwords at {{ $labels.instance }}'
+          summary: 'repeated failed logins on {{ $labels.instance }}'
           runbook: docs/operations/alerts.md#dcachewrongpasswords

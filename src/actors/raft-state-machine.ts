@@ -155,7 +155,7 @@ export class RaftStateMachine {
       this.logger.debug({ from: message.from, type: message.type, refusal }, 'message refused');
       const loss = lossShownBy(message, refusal);
       if (loss !== undefined)
-        return this.fail(new DcacheError('DATA_CORRUPT', `data folder ${this.log.location}: ${loss}`));
+        return this.fail(new DcacheError('DATA_CORRUPT', `data directory ${this.log.location}: ${loss}`));
     }
     this.schedulePump();
   }
@@ -317,10 +317,16 @@ function withVotesAfterWrite(ready: Ready): Ready {
 function lossShownBy(message: PeerMessage, refusal: Refusal): string | undefined {
   // A heartbeat names what this node has acknowledged.
   if (refusal === 'beyond-log' && message.type === 'heartbeat') {
-    return 'entries are missing that this node has acknowledged, as in an older copy of the folder; remove it so that this node joins anew and refills from its peers';
+    return (
+      'entries that this node acknowledged are missing, as after restoring an older copy of the directory; ' +
+      'remove the directory so that this node rejoins and resyncs from its peers'
+    );
   }
   if (refusal === 'contradicts-commit') {
-    return 'the other nodes have gone on without entries that were committed, as after older copies of their folders; remove this folder to follow them, and keep a copy if what they lack matters';
+    return (
+      'the other nodes have continued without committed entries, as after restoring older copies of their ' +
+      'directories; remove this directory to follow them, and keep a copy if the missing entries matter'
+    );
   }
   return undefined;
 }

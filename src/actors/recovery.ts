@@ -130,7 +130,7 @@ export class Recovery implements SegmentRebuilder {
       .then(
         // At once: where memory is short the segment may be dropped again in the next turn.
         () => this.deps.pump(),
-        (error: unknown) => this.deps.logger.warn({ position, number, ...errorFields(error) }, 'no rebuild'),
+        (error: unknown) => this.deps.logger.warn({ position, number, ...errorFields(error) }, 'a rebuild failed'),
       )
       .finally(() => this.needed.delete(name));
   }

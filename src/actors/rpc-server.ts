@@ -50,7 +50,8 @@ export interface KvPlane extends Pick<
 }
 
 const NOT_TOGETHER =
-  'the keys of a transaction must be in one slot: give them a common part in braces, like {cart:7}items and {cart:7}total';
+  'the keys of a transaction must be in one hash slot: give them a common hash tag, like {cart:7}items and ' +
+  '{cart:7}total';
 
 /** Between two tries of a request that is not done: at first, and at most. */
 const FIRST_PAUSE_MS = 2;
@@ -170,8 +171,8 @@ export class RpcServer {
   checkCluster(clusterId: string): void {
     const own = this.clusterId;
     if (clusterId === '' || own === '' || clusterId === own) return;
-    const told = `this node belongs to cluster ${own}, and is asked for ${clusterId}`;
-    throw new DcacheError('WRONG_CLUSTER', `${told}: its address has changed hands`);
+    const told = `this node belongs to cluster ${own}, but the request is for ${clusterId}`;
+    throw new DcacheError('WRONG_CLUSTER', `${told}: the address now belongs to another cluster`);
   }
 
   /**
@@ -182,7 +183,7 @@ export class RpcServer {
     if (clusterId === '' || this.clusterId !== '') return;
     throw new DcacheError(
       'NO_LEADER',
-      'this node does not know its cluster yet; ask another one, or again in a moment',
+      'this node does not know its cluster yet; try another node, or try again in a moment',
     );
   }
 
@@ -230,7 +231,7 @@ export class RpcServer {
       );
     }
     if (!forwarded && isScripted(request)) {
-      return caller.onFailure(new DcacheError('INVALID_ARGUMENT', 'scripts come in by the Redis port'));
+      return caller.onFailure(new DcacheError('INVALID_ARGUMENT', 'scripts are accepted only on the Redis port'));
     }
     if (this.refuses(authContext, request, caller)) return;
     const asked = this.outcomes.begin(request, caller, forwarded ? undefined : authContext.address, 0);
@@ -374,7 +375,7 @@ export class RpcServer {
     this.onceVersion(needed, (hasRisen) => {
       if (hasRisen) return ask();
       const what = isScripted(request) ? 'scripts' : needed === HASHES_CLUSTER_VERSION ? 'hashes' : 'collections';
-      const told = `${what} need release ${releaseOf(needed)} on all nodes: dcache cluster status names those that are older`;
+      const told = `${what} need release ${releaseOf(needed)} on all nodes: dcache cluster status lists the older nodes`;
       caller.onFailure(new DcacheError('INVALID_ARGUMENT', told));
     });
   }

@@ -234,9 +234,8 @@ export class ShardStore implements DataPlane, DataLinkHandler {
       throw new DcacheError('NO_LEADER', `${this.notServing ?? 'the node is starting'}; try again in a moment`);
     }
     if (map.m === 0) {
-      const why =
-        'this cluster keeps no parity (m = 0): there is nothing to check values against, or to mend them from';
-      throw new DcacheError('INVALID_ARGUMENT', `${why}; found a cluster with --m 1 or more for that`);
+      const why = 'this cluster has no parity (m = 0): values cannot be verified or repaired';
+      throw new DcacheError('INVALID_ARGUMENT', `${why}; create a cluster with --m 1 or more`);
     }
     return groups.scrubber.run();
   }
@@ -248,7 +247,7 @@ export class ShardStore implements DataPlane, DataLinkHandler {
   get notServing(): string | undefined {
     const { notServing } = this.router;
     if (notServing !== undefined || this.restoredImages.isSettled) return notServing;
-    return 'the node has read its values from its disk, and waits for the others';
+    return 'the node has loaded its values from disk and is waiting for the other nodes';
   }
 
   /** Whether every group has enough members, as far as a Raft leader has told this node. It also holds while the node is stopping. */
@@ -502,8 +501,8 @@ export class ShardStore implements DataPlane, DataLinkHandler {
   /** Sets the stale files aside and exits. The next process rejoins as a learner. */
   private onOldDisk(group: number): void {
     if (this.stopped) return;
-    const what = `what this node has read of group ${group} from its disk is less than it had acknowledged`;
-    const why = 'an older copy of its folder was put back, or its disk loses what it has flushed';
+    const what = `the data of group ${group} on this node's disk is older than what the node had acknowledged`;
+    const why = 'an older copy of its directory was restored, or its disk loses flushed writes';
     const error = new DcacheError(
       'DATA_CORRUPT',
       `${what}: ${why}; its files are set aside; start it again, and it resyncs from its peers`,
@@ -600,7 +599,8 @@ export class ShardStore implements DataPlane, DataLinkHandler {
     const { maxBytes } = this.deps.memoryRules;
     this.deps.logger.warn(
       { maxBytes, pauseMs },
-      'cannot hold its part of the cluster under --max-memory: start it with more, or delete values; it tries again',
+      "this node's share of the data does not fit under --max-memory: restart it with a higher limit, or " +
+        'delete keys; the resync will be retried',
     );
   }
 

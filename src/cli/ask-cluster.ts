@@ -40,6 +40,7 @@ export async function askCluster<T>(
 export function noNodeAnswers(addresses: readonly string[]): DcacheError {
   return new DcacheError(
     'UNREACHABLE',
-    `nobody answers at ${addresses.join(', ')}${portHint(addresses)}; start a cluster with \`dcache cluster start\`, or name another one with --endpoints`,
+    `no node is reachable at ${addresses.join(', ')}${portHint(addresses)}; start a cluster with \`dcache ` +
+      'cluster start`, or specify another one with --endpoints',
   );
 }

@@ -61,13 +61,13 @@ export const connectionFlags = {
     helpValue: 'HOST:PORT,...',
   }),
   'base-port': Flags.integer({
-    description: 'ask the cluster of this machine whose ports begin there: that of `cluster start --base-port`',
+    description: 'connect to the local cluster that was started with this `cluster start --base-port`',
     env: 'DCACHE_BASE_PORT',
     helpValue: 'PORT',
   }),
   ...credentialFlags,
   timeout: Flags.string({
-    description: 'how long one request may take, like 500ms or 5s',
+    description: 'request timeout, like 500ms or 5s',
     env: 'DCACHE_TIMEOUT',
     default: '5s',
     helpValue: 'TIME',
@@ -102,7 +102,7 @@ export async function withClient<T>(flags: Connection, work: (client: DcacheClie
       error instanceof DcacheError && error.code === 'UNREACHABLE' ? portHint(splitEndpoints(flags.endpoints)) : '';
     throw hint === ''
       ? error
-      : new DcacheError('UNREACHABLE', `nobody answers at ${flags.endpoints}${hint}`, { cause: error });
+      : new DcacheError('UNREACHABLE', `no node is reachable at ${flags.endpoints}${hint}`, { cause: error });
   } finally {
     await client.close();
   }

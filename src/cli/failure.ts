@@ -24,7 +24,7 @@ export function reportFailure(error: unknown, argv: readonly string[]): number {
   else process.stderr.write(`${failure.code === 'NOT_FOUND' ? '' : 'error: '}${message}\n`);
   if (argv.includes('--debug')) process.stderr.write(`${(error instanceof Error && error.stack) || String(error)}\n`);
   else if (failure.code === 'INTERNAL' && !json)
-    process.stderr.write('This is a defect of dcache. --debug shows where it happened.\n');
+    process.stderr.write('This is a bug in dcache. --debug shows the stack trace.\n');
   return exitCodeOf(failure);
 }
 

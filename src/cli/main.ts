@@ -10,7 +10,7 @@ import { watchTerminal } from '../system/terminal.js';
 // Where NODE_ENV is "test" or "development", oclif would look for sources to compile, and load the whole compiler for it where there is one.
 settings.enableAutoTranspile = false;
 
-const VARIABLES = 'Flags can be given as variables: --ttl as DCACHE_TTL.\n';
+const VARIABLES = 'Flags can be set as environment variables: --ttl as DCACHE_TTL.\n';
 
 /** @param rootUrl the folder of package.json, as a file: URL. Sets process.exitCode; never rejects. */
 export async function main(argv: string[], rootUrl: string): Promise<void> {

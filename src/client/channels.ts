@@ -44,7 +44,7 @@ export function listenerOf(
         });
       }
     },
-    onMissed: (refusal) => onMissed(refusal ?? new DcacheError('UNREACHABLE', 'the connection was lost for a moment')),
+    onMissed: (refusal) => onMissed(refusal ?? new DcacheError('UNREACHABLE', 'the connection was lost temporarily')),
   };
 }
 
@@ -109,7 +109,7 @@ export class ClientChannels {
     const endMs = nowMs() + this.timeoutMs;
     let pauseMs = FIRST_PAUSE_MS;
     for (let tries = 1; ; tries++) {
-      if (this.isClosed) throw new DcacheError('SHUTTING_DOWN', 'the client is closed; make a new one');
+      if (this.isClosed) throw new DcacheError('SHUTTING_DOWN', 'the client is closed; create a new one');
       const link = this.standing();
       const hadStood = link.hasStood;
       this.inProgress++;
@@ -120,7 +120,7 @@ export class ClientChannels {
       if (hadStood || link.hasStood) {
         throw new DcacheError(
           'OUTCOME_UNKNOWN',
-          'the connection broke before the answer; some may have got the message',
+          'the connection broke before the reply; some subscribers may have received the message',
         );
       }
       if (link.refusal !== '') throw new DcacheError('NOT_ALLOWED', link.refusal);
@@ -133,7 +133,7 @@ export class ClientChannels {
 
   private unreachable(): DcacheError {
     const asked = this.endpoints.join(', ');
-    return new DcacheError('UNREACHABLE', `no node has taken it: ${asked}. Channels need release 0.3.0 there`);
+    return new DcacheError('UNREACHABLE', `no node accepted it: ${asked}. Channels need release 0.3.0 on the nodes`);
   }
 
   private standing(): PeerLink {

@@ -453,7 +453,7 @@ export class DcacheClient<V = string, Json = IfAnyJson<V>> {
       return decodeReply(this.codec, bytes);
     } catch (error) {
       const reason = asDcacheError(error).message;
-      throw new DcacheError('VALUE_UNREADABLE', `the value is there but cannot be decoded: ${reason}`, {
+      throw new DcacheError('VALUE_UNREADABLE', `the value exists but cannot be decoded: ${reason}`, {
         cause: error,
       });
     }
@@ -470,7 +470,8 @@ function withVersion<V>(value: V | undefined, version: number): Versioned<V> | u
 
 /** From JavaScript anything may come. */
 function checkEvent(event: string): void {
-  if (event !== 'loss') throw new DcacheError('INVALID_ARGUMENT', `there is no event "${event}"; there is "loss"`);
+  if (event !== 'loss')
+    throw new DcacheError('INVALID_ARGUMENT', `there is no event "${event}"; the only event is "loss"`);
 }
 
 /** A string is an iterable too, of its letters, which nobody means. */

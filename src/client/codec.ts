@@ -56,7 +56,7 @@ export function copyOf(bytes: Uint8Array): Buffer {
 export const jsonCodec: Codec<JsonValue> = {
   encode(value) {
     const text: unknown = JSON.stringify(value);
-    if (typeof text !== 'string') throw new DcacheError('INVALID_ARGUMENT', `JSON has no word for ${kindOf(value)}`);
+    if (typeof text !== 'string') throw new DcacheError('INVALID_ARGUMENT', `JSON cannot represent ${kindOf(value)}`);
     return Buffer.from(text);
   },
   decode: (bytes) => JSON.parse(decodeText('the value', bytes)) as JsonValue,
@@ -86,7 +86,7 @@ export function encodeText(what: string, text: unknown): Buffer {
     throw new DcacheError('INVALID_ARGUMENT', `${what} is ${kindOf(text)}; it must be a string`);
   }
   if (/\p{Surrogate}/u.test(text)) {
-    throw new DcacheError('INVALID_ARGUMENT', `${what} has half a surrogate pair, which no UTF-8 stands for`);
+    throw new DcacheError('INVALID_ARGUMENT', `${what} contains a lone surrogate, which UTF-8 cannot encode`);
   }
   return Buffer.from(text);
 }
@@ -96,7 +96,7 @@ export function decodeText(what: string, bytes: Uint8Array): string {
   try {
     return UTF8.decode(bytes);
   } catch (error) {
-    throw new DcacheError('INVALID_ARGUMENT', `${what} is no UTF-8 text`, { cause: error });
+    throw new DcacheError('INVALID_ARGUMENT', `${what} is not valid UTF-8`, { cause: error });
   }
 }
 

@@ -234,7 +234,10 @@ export class GetOrSet<V> {
 }
 
 function abortedWhileWaiting(): DcacheError {
-  return new DcacheError('OUTCOME_UNKNOWN', 'aborted; the value may be set all the same, others may wait for it');
+  return new DcacheError(
+    'OUTCOME_UNKNOWN',
+    'aborted; the value may still be set, because other callers may be waiting for it',
+  );
 }
 
 function unlessAborted<T>(work: Promise<T>, signal: AbortSignal): Promise<T> {

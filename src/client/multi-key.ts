@@ -76,7 +76,7 @@ export class CallTime<Options extends CallOptions> {
     const leftMs = this.endMs - this.now();
     // A time that is none is refused with the request.
     if (leftMs <= 0 && this.timeoutMs > 0) {
-      throw new DcacheError('UNREACHABLE', `not asked: the call has had its ${this.timeoutMs} ms`);
+      throw new DcacheError('UNREACHABLE', `not sent: the call has used up its ${this.timeoutMs} ms`);
     }
     if (this.isForAll && leftMs > 0) return request({ ...this.options, timeoutMs: leftMs } as Options);
     const result = await request(this.options);

@@ -31,14 +31,14 @@ const NOT_TAKEN: Partial<Record<KvRequest['type'], readonly WriteOption[]>> = {
 const CALLED_ELSEWHERE: readonly (readonly [names: string, here: string])[] = [
   [
     'ttl ex px expire expires expiresin expiry expiration lifetime maxage ttlms ttlsec ttlsecs ttlseconds ttls seconds milliseconds duration cachettl',
-    'ttlMs, the time to live in ms',
+    'ttlMs, the TTL in ms',
   ],
   ['endsat expiresat expireat exat pxat until', 'endsAt, a Date or ms since 1970'],
   ['nx setnx ifnotexists ifnotexist ifabsent ifmissing onlyifabsent onlyifnotexists onlyifnew condition', 'nx: true'],
   ['xx ifexists ifexist ifpresent onlyifexists onlyifpresent', 'xx: true'],
   ['keepttl', 'keepTtl: true'],
   ['get getold returnold returnprevious old', 'getOld: true'],
-  ['cas version ifversion ifmatch ifeq', 'ifVersion, a version that getWithVersion gave'],
+  ['cas version ifversion ifmatch ifeq', 'ifVersion, a version from getWithVersion'],
   ['timeout timeoutms deadline commandtimeout requesttimeout timeoutsec', 'timeoutMs, in ms'],
   ['signal abortsignal abort abortcontroller', 'signal'],
   ['prefix match pattern startswith', 'prefix'],
@@ -79,8 +79,8 @@ export function checkCallOptions(type: KvRequest['type'], options: unknown): voi
     // keys.map(cache.get, cache) hands over the place of each key.
     if (options === undefined || (typeof options === 'number' && !isStoring(type))) return;
     const example =
-      typeof options === 'function' ? 'the answer is a promise' : 'options are named, like { ttlMs: 1000 }';
-    throw new DcacheError('INVALID_ARGUMENT', `${kindOf(options)} was given where options belong; ${example}`);
+      typeof options === 'function' ? 'the method returns a promise' : 'options are named, like { ttlMs: 1000 }';
+    throw new DcacheError('INVALID_ARGUMENT', `${kindOf(options)} was passed instead of an options object; ${example}`);
   }
   const notTaken = NOT_TAKEN[type];
   for (const name in options) {
@@ -98,7 +98,7 @@ export function checkCallOptions(type: KvRequest['type'], options: unknown): voi
 export function checkClientOptionNames(options: unknown): void {
   if (typeof options !== 'object' || options === null || Array.isArray(options)) {
     const given = typeof options === 'string' ? `"${options}"` : kindOf(options);
-    const message = `${given} was given where options belong; they are named, like { endpoints: ['127.0.0.1:7101'] }`;
+    const message = `${given} was passed instead of an options object, like { endpoints: ['127.0.0.1:7101'] }`;
     throw new DcacheError('CONFIG_INVALID', message);
   }
   for (const [name, value] of Object.entries(options)) {
@@ -119,6 +119,6 @@ function unknownOption(
 ): DcacheError {
   const plain = name.toLowerCase().replace(/[^a-z]/g, '');
   const here = calledElsewhere.find(([names]) => names.split(' ').includes(plain))?.[1];
-  const advice = here === undefined ? `there are ${known.join(', ')}` : `use ${here}`;
+  const advice = here === undefined ? `the options are ${known.join(', ')}` : `use ${here}`;
   return new DcacheError(code, `there is no option "${name}"; ${advice}`);
 }

@@ -94,7 +94,7 @@ export function checkClientOptions<V>(options: DcacheClientOptions<V>): CheckedC
   checkClientOptionNames(options);
   const { codec } = options;
   if (codec !== undefined && !(typeof codec.encode === 'function' && typeof codec.decode === 'function')) {
-    throw new DcacheError('CONFIG_INVALID', 'the codec has no encode and decode; there is jsonCodec, for example');
+    throw new DcacheError('CONFIG_INVALID', 'the codec has no encode and decode; use jsonCodec, for example');
   }
   const endpoints = options.endpoints ?? defaultEndpoints();
   if (typeof endpoints !== 'object') {
@@ -139,7 +139,8 @@ export function encodeKey(key: Key): Uint8Array {
 export function conditionOf({ nx, xx, ifVersion }: Pick<SetOptions, 'nx' | 'xx' | 'ifVersion'>): Condition {
   if (nx !== true && xx !== true && ifVersion === undefined) return ALWAYS;
   const given = [nx === true, xx === true, ifVersion !== undefined].filter(Boolean).length;
-  if (given > 1) throw new DcacheError('INVALID_ARGUMENT', 'nx, xx and ifVersion exclude each other; give one of them');
+  if (given > 1)
+    throw new DcacheError('INVALID_ARGUMENT', 'nx, xx and ifVersion are mutually exclusive; give one of them');
   if (nx === true) return { type: 'absent' };
   if (xx === true) return { type: 'present' };
   return ifVersion === undefined ? ALWAYS : { type: 'version', version: ifVersion };
@@ -149,7 +150,7 @@ export function conditionOf({ nx, xx, ifVersion }: Pick<SetOptions, 'nx' | 'xx' 
 export function lifetimeOf({ ttlMs, endsAt, keepTtl }: Pick<SetOptions, 'ttlMs' | 'endsAt' | 'keepTtl'>): Lifetime {
   const given = [ttlMs !== undefined, endsAt !== undefined, keepTtl === true].filter(Boolean).length;
   if (given > 1)
-    throw new DcacheError('INVALID_ARGUMENT', 'ttlMs, endsAt and keepTtl exclude each other; give one of them');
+    throw new DcacheError('INVALID_ARGUMENT', 'ttlMs, endsAt and keepTtl are mutually exclusive; give one of them');
   if (keepTtl === true) return { type: 'keep' };
   if (endsAt !== undefined) return { type: 'until', atMs: timeOf(endsAt) };
   return ttlMs === undefined ? FOREVER : { type: 'ttl', ttlMs };
@@ -160,7 +161,7 @@ export function timeOf(time: Date | number): number {
   const atMs = typeof time === 'number' ? time : time instanceof Date ? time.getTime() : Number.NaN;
   if (Number.isFinite(atMs)) return Math.max(0, Math.round(atMs));
   const shown = typeof time === 'number' || time instanceof Date ? String(time) : kindOf(time);
-  throw new DcacheError('INVALID_ARGUMENT', `the end is ${shown}; it must be a Date, or ms since 1970`);
+  throw new DcacheError('INVALID_ARGUMENT', `the expiry time is ${shown}; it must be a Date, or ms since 1970`);
 }
 
 function isTimeout(timeoutMs: number): boolean {
@@ -178,6 +179,6 @@ export function wholeBigInt(by: bigint | number): bigint {
   const given = typeof by === 'number' ? String(by) : kindOf(by);
   throw new DcacheError(
     'INVALID_ARGUMENT',
-    `the increment is ${given}; it must be a whole number, beyond 2^53 a bigint`,
+    `the increment is ${given}; it must be an integer, and a bigint beyond 2^53`,
   );
 }

@@ -55,7 +55,7 @@ export class Requester {
 
   /** Throws when the request cannot be done, whatever the cluster says. @returns how long it may take, in ms */
   check(request: KvRequest, call: CallOptions): number {
-    if (this.closing !== undefined) throw new DcacheError('SHUTTING_DOWN', 'the client is closed; make a new one');
+    if (this.closing !== undefined) throw new DcacheError('SHUTTING_DOWN', 'the client is closed; create a new one');
     checkCallOptions(request.type, call);
     checkRequest(request);
     return call.timeoutMs === undefined ? this.options.timeoutMs : checkTimeout(call.timeoutMs);
@@ -72,7 +72,7 @@ export class Requester {
         onOver?.();
         this.onOver();
         if (answers(request, reply)) resolve(reply);
-        else reject(new DcacheError('OUTCOME_UNKNOWN', 'the reply does not fit the request'));
+        else reject(new DcacheError('OUTCOME_UNKNOWN', 'the reply does not match the request'));
       };
       const onFailed = (error: DcacheError): void => {
         onOver?.();
@@ -114,7 +114,7 @@ export class Requester {
     const leave = await this.order.enter(request, timeoutMs, signal);
     if (leave === undefined) {
       if (signal?.aborted === true) throw abortError({ request, mayHaveApplied: false });
-      const message = `not sent within ${timeoutMs} ms: earlier writes of this client to the same key are not over`;
+      const message = `not sent within ${timeoutMs} ms: earlier writes of this client to the same key are still in flight`;
       throw new DcacheError('OVERLOADED', message);
     }
     try {
@@ -187,9 +187,13 @@ function answers<Request extends KvRequest>(request: Request, reply: KvReply): r
 /** A try that is definitely not done says nothing about the tries before it. */
 function unknownAfterAll(last: DcacheError): DcacheError {
   if (last.outcome === 'unknown') return last;
-  return new DcacheError('OUTCOME_UNKNOWN', `an earlier try of this write may be done; the last one: ${last.message}`, {
-    cause: last,
-  });
+  return new DcacheError(
+    'OUTCOME_UNKNOWN',
+    `an earlier attempt of this write may have been applied; the last attempt: ${last.message}`,
+    {
+      cause: last,
+    },
+  );
 }
 
 /** Ends early when the request is given up; the next try then says what that means. */
@@ -316,6 +320,6 @@ export class Round {
     const [only, ...others] = this.failures;
     if (only !== undefined && others.length === 0) return only.error;
     const addresses = this.failures.map(({ address }) => address).join(', ');
-    return new DcacheError('UNREACHABLE', `none of ${this.failures.length} nodes answers: ${addresses}`);
+    return new DcacheError('UNREACHABLE', `none of ${this.failures.length} nodes is reachable: ${addresses}`);
   }
 }

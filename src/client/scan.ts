@@ -54,7 +54,7 @@ export function keyOf({ key }: ScanEntry, options: ScanOptions & Partial<BytesKe
   } catch (error) {
     throw new DcacheError(
       'VALUE_UNREADABLE',
-      `the key ${Buffer.from(key).toString('hex')} (in hex) is no UTF-8 text; scan with keyType: 'bytes'`,
+      `the key ${Buffer.from(key).toString('hex')} (in hex) is not valid UTF-8; scan with keyType: 'bytes'`,
       { cause: error },
     );
   }

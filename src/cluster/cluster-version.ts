@@ -12,27 +12,35 @@ import type { NodeId } from '../base/ids.js';
  * form stay, for data directories and for messages alike, because a cluster of every release can be upgraded directly to this one.
  */
 export const CLUSTER_VERSIONS = [
-  { version: 1, release: '0.1.0', switchesOn: 'the forms of the first release' },
+  { version: 1, release: '0.1.0', switchesOn: 'the formats of the first release' },
   {
     version: 2,
     release: '0.2.0',
     switchesOn:
-      'heartbeats as protobuf; the version itself, in the list of nodes; transactions, decimal sums, parts of values, ends as times and conditions on them; users; single places for nodes with room, and places that move; compressed values',
+      'protobuf heartbeats; the cluster version in the member list; transactions, decimal increments, value ' +
+      'ranges, absolute expiry times and TTL conditions; users; shard positions assigned by free memory, and ' +
+      'rebalancing; compressed values',
   },
   { version: 3, release: '0.2.0', switchesOn: 'hashes and scripts' },
   {
     version: 4,
     release: '0.3.0',
-    switchesOn:
-      'a flush of a partition as one entry of its log; large values that stay in raft mode while they are used',
+    switchesOn: 'a partition flush as one log entry; large values that raft mode does not evict while they are in use',
   },
   {
     version: 5,
     release: '0.3.0',
     switchesOn:
-      'databases 1 to 15 of Redis clients; sets, sorted sets, lists and streams; collections of any size, which end and are renamed by their heads; scripts in batches, and in turns; lines of clients that wait, and keys that they track; which events of keys are published; channels of users; plain links between control threads; lives that go on from a disk',
+      'Redis databases 1 to 15; sets, sorted sets, lists and streams; collections of any size, deleted and ' +
+      'renamed through their head records; batched and time-sliced scripts; wait queues of blocked clients, ' +
+      'and key tracking; the keyspace notification setting; channel permissions; framed links between control ' +
+      'threads; incarnations that resume from disk',
   },
-  { version: 6, release: '0.3.0', switchesOn: 'one Append a peer and turn for all partitions, and one answer' },
+  {
+    version: 6,
+    release: '0.3.0',
+    switchesOn: 'one Append and one reply per peer and event-loop iteration, for all partitions',
+  },
   {
     version: 7,
     release: '0.4.0',

@@ -32,9 +32,9 @@ export function checkCode(k: number, m: number, nodes: number): DcacheError | un
 
 function reasonAgainst(k: number, m: number, nodes: number): string | undefined {
   const { maxDataPositions, maxParityPositions } = LIMITS;
-  if (!Number.isSafeInteger(k) || k < 1) return 'k must be a whole number from 1';
+  if (!Number.isSafeInteger(k) || k < 1) return 'k must be a positive integer';
   if (k > maxDataPositions) return `k is at most ${maxDataPositions}`;
-  if (!Number.isSafeInteger(m) || m < 0) return 'm must be a whole number from 0';
+  if (!Number.isSafeInteger(m) || m < 0) return 'm must be a non-negative integer';
   if (m > maxParityPositions) return `m is at most ${maxParityPositions}`;
   const n = k + m;
   // Two halves of a split network could otherwise both have the k nodes that it takes to serve.

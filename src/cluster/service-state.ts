@@ -125,13 +125,17 @@ function deadPrimaries({ groups }: MapReport, { isUp }: Attendance): readonly st
 export function describeService(state: ServiceState): string {
   switch (state.type) {
     case 'founding':
-      return `setting up the cluster (${founders(state)})`;
+      return `initializing the cluster (${founders(state)})`;
     case 'too-few-nodes':
       return `not serving; ${state.up} of ${state.nodes} nodes up, ${state.needed} needed`;
     case 'lost':
-      return `serving in part; data of ${groupsInWords(state.groups)} is lost: more nodes failed than the code allows. Bring nodes back that still have it, or go on without it: \`dcache cluster recover --accept-data-loss\``;
+      return (
+        `partly serving; data of ${groupsInWords(state.groups)} is lost: more nodes failed than the erasure code ` +
+        'tolerates. Bring back nodes that still have it, or continue without it: `dcache cluster recover ' +
+        '--accept-data-loss`'
+      );
     case 'out-of-sync':
-      return `not serving; group ${state.group} has ${state.inSync} of the ${state.needed} nodes in sync that it needs`;
+      return `not serving; group ${state.group} has ${state.inSync} of the ${state.needed} in-sync nodes that it needs`;
     case 'no-leader':
       return `not serving; ${state.up} of ${state.nodes} nodes up, no leader elected yet`;
     case 'serving':
@@ -148,14 +152,14 @@ export function describeService(state: ServiceState): string {
 }
 
 function founders({ nodes, up, needed }: ServiceState & { type: 'founding' }): string {
-  if (up < needed) return `${up} of ${needed} nodes here`;
-  return `${up} of ${nodes} nodes here${up < nodes ? '; the others are waited for a few seconds' : ''}`;
+  if (up < needed) return `${up} of ${needed} nodes present`;
+  return `${up} of ${nodes} nodes present${up < nodes ? '; waiting a few seconds for the others' : ''}`;
 }
 
 function describeLoss({ loss, groups }: UnacknowledgedLoss): string {
   const hide = '`dcache cluster recover --acknowledge-loss` hides this note';
-  if (loss === 'declared') return `${groupsInWords(groups)} lost data that was given up (${hide})`;
-  if (loss === 'undone') return `${groupsInWords(groups)} rolled back to what the disks had (${hide})`;
+  if (loss === 'declared') return `${groupsInWords(groups)} lost data in a declared loss (${hide})`;
+  if (loss === 'undone') return `${groupsInWords(groups)} rolled back to the state on disk (${hide})`;
   return `all nodes were stopped, so the cache started empty (${hide})`;
 }
 
@@ -165,7 +169,7 @@ function groupsInWords(groups: readonly number[]): string {
 }
 
 function takingOver(nodeId: string): string {
-  return `taking over from ${nodeId}`;
+  return `failing over from ${nodeId}`;
 }
 
 function recovery({ nodeId, joining, groups }: Recovering): string {

@@ -83,7 +83,7 @@ export class SnapshotFolder implements SnapshotFiles {
   }
 }
 
-const WAY_OUT = 'stop the node, remove its data folder and start it again: it joins anew and is sent everything';
+const WAY_OUT = 'stop the node, remove its data directory and start it again: it rejoins and resyncs from its peers';
 
 class FileWriter implements SnapshotWriter {
   private readonly folder: string;
@@ -132,7 +132,7 @@ class FileWriter implements SnapshotWriter {
 function diskError(folder: string, error: unknown): DcacheError {
   return new DcacheError(
     'DISK_FULL',
-    `a snapshot cannot be written to ${folder}: ${reasonOf(error)}; make room or mend the permissions`,
+    `a snapshot cannot be written to ${folder}: ${reasonOf(error)}; free some disk space or fix the permissions`,
     { cause: error },
   );
 }

@@ -303,7 +303,7 @@ export class ScheduleCache {
     const parities = pattern.parities.map(({ index }) => index).join(', ') || 'none';
     throw new DcacheError(
       'ECC_UNDECODABLE',
-      `${names}: not determined by the shards at hand (parity ${parities}); wait for more shards`,
+      `${names}: not determined by the available shards (parity ${parities}); wait for more shards`,
     );
   }
 

@@ -59,7 +59,8 @@ export function openChannel(address: string, maxMessageBytes: number, dialer: Di
 }
 
 const WANTS_TLS =
-  'it ends connections without a word, as a port does that wants TLS: name the authority of the nodes, with --tls-ca FILE or the option `tls`';
+  'it closes connections without a response, as a port that requires TLS does: specify the CA of the nodes ' +
+  'with --tls-ca FILE or the option `tls`';
 
 /** What has kept the channels of this process from a connection, last. */
 const obstacles = new WeakMap<Client, { reason: string }>();
@@ -78,7 +79,7 @@ function credentialsOf(dialer: Dialer, address: string, obstacle: { reason: stri
         if (socket.bytesRead === 0) obstacle.reason = WANTS_TLS;
       });
       const safe = await dialer.secure(socket, host, port, ['h2']).catch((error: unknown) => {
-        obstacle.reason = `no safe connection: ${reasonOf(error)}`;
+        obstacle.reason = `the TLS handshake failed: ${reasonOf(error)}`;
         throw error;
       });
       if (safe !== socket) {
@@ -99,8 +100,8 @@ function credentialsOf(dialer: Dialer, address: string, obstacle: { reason: stri
 
 /** Of a connection that was safe, and on which nothing was said. */
 function whyRefused({ flaw }: Dialer): string {
-  if (flaw === undefined) return 'it refuses this end, and its log says why';
-  return `it refuses the certificate of this end, which ${flaw}`;
+  if (flaw === undefined) return 'it rejects this client; its log has the reason';
+  return `it rejects the client certificate, which ${flaw}`;
 }
 
 /** @param side who connects to it, and so how long it may be silent */
@@ -115,7 +116,7 @@ export function createGrpcServer(maxMessageBytes: number, side: 'clients' | 'nod
 /** Nobody refuses the connection, and nobody has answered yet: a node that is busy does so as well as a machine that is gone. */
 export class SilentAddress extends DcacheError {
   constructor(address: string, timeoutMs: number) {
-    super('UNREACHABLE', `nobody has answered at ${address} within ${timeoutMs} ms`);
+    super('UNREACHABLE', `no node responded at ${address} within ${timeoutMs} ms`);
   }
 }
 
@@ -152,7 +153,7 @@ export function waitUntilReady(client: Client, address: string, timeoutMs: numbe
       const state = channel.getConnectivityState(true);
       if (state === connectivityState.READY) end();
       else if (state === connectivityState.TRANSIENT_FAILURE || state === connectivityState.SHUTDOWN)
-        end(whyUnsafe(client, address) ?? new DcacheError('UNREACHABLE', `nobody answers at ${address}`));
+        end(whyUnsafe(client, address) ?? new DcacheError('UNREACHABLE', `no node is reachable at ${address}`));
       else channel.watchConnectivityState(state, Infinity, look);
     };
     wait(timeoutMs);

@@ -285,7 +285,7 @@ export class ClientServer {
           answer(toGrpcStatus(failure));
         },
       )
-      .catch((error: unknown) => this.logger.error({ rpc, ...errorFields(error) }, 'an answer could not be sent'));
+      .catch((error: unknown) => this.logger.error({ rpc, ...errorFields(error) }, 'a reply could not be sent'));
   }
 }
 

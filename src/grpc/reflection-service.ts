@@ -42,7 +42,7 @@ function answer(question: Question): Answer {
     case 'allExtensionNumbersOfType':
       return failure(status.NOT_FOUND, 'the schemas of dcache have no extensions');
     case undefined:
-      return failure(status.INVALID_ARGUMENT, 'the question is missing or of a kind that this version does not know');
+      return failure(status.INVALID_ARGUMENT, 'the request is missing or of a kind that this version does not know');
   }
 }
 

@@ -29,7 +29,7 @@ export async function scrubNode(
         if (done) resolve(progress);
       });
       stream.on('error', (error: unknown) => reject(fromGrpcError(error, address)));
-      stream.on('end', () => reject(new DcacheError('UNREACHABLE', `${address} stopped before its scrub was over`)));
+      stream.on('end', () => reject(new DcacheError('UNREACHABLE', `${address} stopped before its scrub completed`)));
     });
   } finally {
     client.close();

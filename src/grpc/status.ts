@@ -40,18 +40,18 @@ export function lostChange(error: unknown, peer: string): DcacheError {
   const failure = fromGrpcError(error, peer);
   const isOwnWord = isServiceError(error) && error.metadata?.get(CODE_KEY).length > 0;
   if (failure.code !== 'UNREACHABLE' || isOwnWord || failure.message.includes(REFUSED)) return failure;
-  const message = `${failure.message} while it was under way; it may or may not be done`;
+  const message = `${failure.message} while it was in flight; it may or may not have been applied`;
   return new DcacheError('OUTCOME_UNKNOWN', message, { cause: error });
 }
 
 /** What a status means that did not come from a dcache node, but from gRPC itself. */
 function meaningOf(grpcCode: status, peer: string, details: string): readonly [ErrorCode, string] {
-  if (grpcCode === status.UNAVAILABLE) return ['UNREACHABLE', `${peer} does not answer (${details})`];
+  if (grpcCode === status.UNAVAILABLE) return ['UNREACHABLE', `${peer} is unreachable (${details})`];
   if (grpcCode === status.DEADLINE_EXCEEDED) {
-    return ['DEADLINE_EXCEEDED', `${peer} did not answer in time; the outcome is unknown`];
+    return ['DEADLINE_EXCEEDED', `${peer} did not reply in time; the outcome is unknown`];
   }
   if (grpcCode === status.CANCELLED) {
-    return ['OUTCOME_UNKNOWN', `the request to ${peer} was cancelled while it was under way`];
+    return ['OUTCOME_UNKNOWN', `the request to ${peer} was cancelled while it was in flight`];
   }
   if (grpcCode === status.UNIMPLEMENTED) return ['INVALID_ARGUMENT', `${peer} does not know this request: ${details}`];
   if (grpcCode === status.RESOURCE_EXHAUSTED) {

@@ -47,7 +47,7 @@ function readPassword(password: NonNullable<SetUserRequest['password']>): NonNul
 
 function readRole(text: string): Role {
   if (isRole(text)) return text;
-  throw new DcacheError('INVALID_ARGUMENT', `there is no role "${text}"; a user may ${ROLES.join(', ')}`);
+  throw new DcacheError('INVALID_ARGUMENT', `there is no role "${text}"; the roles are ${ROLES.join(', ')}`);
 }
 
 export function writeUserReport(report: UserReport): UserStatus {

@@ -27,13 +27,13 @@ export type Question = Readonly<Record<string, unknown>>;
 /** Resolves with the object in the body, or with what is wrong. Rejects when the connection breaks. */
 export async function readQuestion(request: IncomingMessage): Promise<Question | Refusal> {
   if (!/^application\/json\b/i.test(request.headers['content-type'] ?? '')) {
-    return new Refusal(415, 'ask with JSON, and the header content-type: application/json');
+    return new Refusal(415, 'send JSON, with the header content-type: application/json');
   }
   const parts: Buffer[] = [];
   let bytes = 0;
   for await (const part of request as AsyncIterable<Buffer>) {
     bytes += part.length;
-    if (bytes > MAX_BYTES) return new Refusal(413, `at most ${MAX_BYTES} bytes are read`);
+    if (bytes > MAX_BYTES) return new Refusal(413, `the request body is limited to ${MAX_BYTES} bytes`);
     parts.push(part);
   }
   try {
@@ -42,7 +42,7 @@ export async function readQuestion(request: IncomingMessage): Promise<Question |
   } catch {
     // Said below, without what it was.
   }
-  return new Refusal(400, 'the question is no JSON object');
+  return new Refusal(400, 'the request body is not a JSON object');
 }
 
 /** Whether that is a name by which only people of this network know a machine. @param known names of this node */

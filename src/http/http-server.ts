@@ -102,7 +102,7 @@ export const ROUTES: Readonly<Record<string, Route>> = {
     answer: async ({ overview }, { query, authContext }) => {
       const sinceMs = Number(query.get('since') ?? 0);
       if (!Number.isSafeInteger(sinceMs) || sinceMs < 0) {
-        return json(400, { error: 'since is a time in ms since 1970, a whole number' });
+        return json(400, { error: 'since must be an integer time in ms since 1970' });
       }
       return json(200, await overview(sinceMs, authContext));
     },
@@ -113,7 +113,7 @@ export const ROUTES: Readonly<Record<string, Route>> = {
     answer: ({ keys }, { question: { key }, authContext }) =>
       typeof key === 'string' && key !== ''
         ? showKeys(authContext, (somebody) => keys?.find(somebody, key))
-        : json(400, { error: 'name a key, like {"key": "fruit"}' }),
+        : json(400, { error: 'specify a key, like {"key": "fruit"}' }),
   },
   '/keys.json': {
     needs: 'read',
@@ -121,7 +121,7 @@ export const ROUTES: Readonly<Record<string, Route>> = {
     answer: ({ keys }, { question: { prefix = '', from = 0 }, authContext }) =>
       typeof prefix === 'string' && typeof from === 'number' && Number.isSafeInteger(from) && from >= 0
         ? showKeys(authContext, (somebody) => keys?.list(somebody, prefix, from))
-        : json(400, { error: 'say how the keys begin, and where the page does, like {"prefix": "user:", "from": 0}' }),
+        : json(400, { error: 'specify a prefix and a cursor, like {"prefix": "user:", "from": 0}' }),
   },
   '/metrics': {
     needs: 'read',
@@ -142,7 +142,7 @@ async function showKeys(
 ): Promise<Reply> {
   if (authContext === undefined) return json(503, { error: usersUnknown().message });
   try {
-    return json(200, (await show(authContext)) ?? { error: 'no keys are shown here' });
+    return json(200, (await show(authContext)) ?? { error: 'this node does not expose keys' });
   } catch (error) {
     const { code, message } = asDcacheError(error);
     if (code === 'INTERNAL') throw error;
@@ -157,7 +157,7 @@ async function reply(request: IncomingMessage, options: HttpServerOptions): Prom
   const [path = '', query = ''] = (request.url ?? '/').replace(/#.*$/s, '').split(/\?(.*)/s);
   const route = Object.hasOwn(ROUTES, path) ? ROUTES[path] : undefined;
   if (route === undefined) {
-    return json(404, { error: `no such page; there are ${Object.keys(ROUTES).join(', ')}` });
+    return json(404, { error: `no such route; the routes are ${Object.keys(ROUTES).join(', ')}` });
   }
   const allowed = route.method === undefined ? ['GET', 'HEAD'] : [route.method];
   if (!allowed.includes(request.method ?? '')) {
@@ -171,8 +171,10 @@ async function reply(request: IncomingMessage, options: HttpServerOptions): Prom
   const isOpen = options.access?.isOpen !== false;
   if (isOpen && options.showsKeysToUsersOnly === true) return json(403, { error: NO_USERS_YET });
   if (isOpen && !isOwnName(request.headers.host, options.hostNames ?? [])) {
-    const way = 'ask it by its number, or make users (dcache user set)';
-    return json(403, { error: `without users, a node shows keys under no name that may be a stranger's: ${way}` });
+    const way = 'use its IP address, or create users (dcache user set)';
+    return json(403, {
+      error: `without authentication, a node does not expose keys under an unknown host name: ${way}`,
+    });
   }
   const question = await readQuestion(request);
   if (question instanceof Refusal) {
@@ -210,7 +212,7 @@ async function handle(request: IncomingMessage, response: ServerResponse, option
     answer = await reply(request, options);
   } catch (error) {
     options.logger.error({ path: request.url, ...errorFields(error) }, 'an HTTP request failed');
-    answer = json(500, { error: 'internal error; the log says more' });
+    answer = json(500, { error: 'internal error; see the log of the node' });
   }
   const body = Buffer.from(answer.body);
   response.writeHead(answer.status, {
@@ -229,7 +231,8 @@ function listenError(error: NodeJS.ErrnoException, host: string, port: number): 
     case 'EADDRINUSE':
       return new DcacheError(
         'PORT_IN_USE',
-        `${where} is taken by another process; stop it, choose another address with --http-listen, or do without: --http-listen off`,
+        `${where} is in use by another process; stop it, choose another address with --http-listen, or disable ` +
+          'the port: --http-listen off',
         { cause: error },
       );
     case 'EACCES':

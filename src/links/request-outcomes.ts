@@ -12,21 +12,27 @@ export interface Exposable {
 
 export function brokenError({ request, mayHaveApplied }: Exposable, reason: string): DcacheError {
   if (mayHaveApplied && isWrite(request)) {
-    return new DcacheError('OUTCOME_UNKNOWN', `${reason} while the write was under way; it may or may not be done`);
+    return new DcacheError(
+      'OUTCOME_UNKNOWN',
+      `${reason} while the write was in flight; it may or may not have been applied`,
+    );
   }
   return new DcacheError('UNREACHABLE', reason);
 }
 
 export function timeoutError({ request, mayHaveApplied }: Exposable, address: string, timeoutMs: number): DcacheError {
-  const waited = `${address} gave no answer within ${timeoutMs} ms`;
+  const waited = `${address} did not reply within ${timeoutMs} ms`;
   if (!mayHaveApplied) return new DcacheError('UNREACHABLE', waited);
-  const outcome = isWrite(request) ? 'the write may or may not be done' : 'nothing was changed';
+  const outcome = isWrite(request) ? 'the write may or may not have been applied' : 'nothing was changed';
   return new DcacheError('DEADLINE_EXCEEDED', `${waited}; ${outcome}`);
 }
 
 export function abortError({ request, mayHaveApplied }: Exposable): DcacheError {
   if (mayHaveApplied && isWrite(request)) {
-    return new DcacheError('OUTCOME_UNKNOWN', 'aborted while the write was under way; it may or may not be done');
+    return new DcacheError(
+      'OUTCOME_UNKNOWN',
+      'aborted while the write was in flight; it may or may not have been applied',
+    );
   }
-  return new DcacheError('CANCELLED', 'aborted before anything was done');
+  return new DcacheError('CANCELLED', 'aborted before anything was changed');
 }

@@ -91,17 +91,15 @@ export class NodeAdmin implements ClusterAdmin {
     if (nodeId !== config.nodeId) {
       const member = plane.currentView?.members.find((other) => other.nodeId === nodeId);
       if (member === undefined) {
-        throw new DcacheError(
-          'NOT_A_MEMBER',
-          `the cluster has no node called ${nodeId}; see \`dcache cluster status\``,
-        );
+        throw new DcacheError('NOT_A_MEMBER', `the cluster has no node named ${nodeId}; see \`dcache cluster status\``);
       }
       return restartNode(member.clientAddress, nodeId, RESTART_TIMEOUT_MS, this.deps.dialer);
     }
     if (restart === undefined) {
       throw new DcacheError(
         'INVALID_ARGUMENT',
-        `nobody would start ${nodeId} again: it was not started by \`dcache cluster start\`, nor with --supervised; stop it with SIGTERM and start it as before`,
+        `${nodeId} has no supervisor to restart it: it was not started by \`dcache cluster start\` or with ` +
+          '--supervised; stop it with SIGTERM and start it as before',
       );
     }
     // The answer leaves first.
@@ -112,11 +110,11 @@ export class NodeAdmin implements ClusterAdmin {
     const { config, plane, stop, dialer } = this.deps;
     const { clusterId: own, members = [] } = plane.currentView ?? {};
     if (own === undefined || stop === undefined) {
-      throw new DcacheError('NO_LEADER', `${config.nodeId} knows no cluster yet: stop it with SIGTERM`);
+      throw new DcacheError('NO_LEADER', `${config.nodeId} has not joined a cluster yet: stop it with SIGTERM`);
     }
     if (clusterId !== '' && clusterId !== own)
-      throw new DcacheError('WRONG_CLUSTER', `${config.nodeId} is of another cluster`);
-    if (clusterId === '') this.requireVersion(RESUME_CLUSTER_VERSION, 'stops of the whole cluster');
+      throw new DcacheError('WRONG_CLUSTER', `${config.nodeId} belongs to another cluster`);
+    if (clusterId === '') this.requireVersion(RESUME_CLUSTER_VERSION, 'whole-cluster stops');
     const others = clusterId === '' ? members.filter(({ nodeId }) => nodeId !== config.nodeId) : [];
     const answers = await Promise.allSettled(
       others.map(({ clientAddress }) => stopCluster(clientAddress, own, RESTART_TIMEOUT_MS, dialer)),
@@ -130,11 +128,11 @@ export class NodeAdmin implements ClusterAdmin {
     if (this.deps.persistence === undefined) {
       throw new DcacheError(
         'INVALID_ARGUMENT',
-        'in raft mode every write is on disk before it is answered: there is nothing to set',
+        'in raft mode every write is on disk before it is acknowledged: there is nothing to set',
       );
     }
     if (!isPersist(persist)) throw new DcacheError('INVALID_ARGUMENT', `the setting must be ${PERSIST_CHOICE}`);
-    this.requireVersion(RESUME_CLUSTER_VERSION, 'values on disk');
+    this.requireVersion(RESUME_CLUSTER_VERSION, 'persistence settings');
     await this.atLeader(
       (control) => control.setPersist(persist),
       (address) => setPersist(address, persist, CHANGE_TIMEOUT_MS, this.deps.dialer),
@@ -164,11 +162,11 @@ export class NodeAdmin implements ClusterAdmin {
 
   async setUser(setting: UserSetting): Promise<void> {
     if (!protectsNodes(this.deps.config.security)) {
-      const why = 'users need nodes that know one another, or anybody could pass for a node';
+      const why = 'users require authentication between nodes, because any client could otherwise impersonate a node';
       const way = 'start all nodes with --cluster-secret-file, or with certificates';
       throw new DcacheError('INVALID_ARGUMENT', `${why}: ${way}`);
     }
-    if (setting.channels !== undefined) this.requireVersion(CHANNELS_CLUSTER_VERSION, 'channels of users');
+    if (setting.channels !== undefined) this.requireVersion(CHANNELS_CLUSTER_VERSION, 'channel permissions');
     await this.atLeaderWithUsers(
       async (control) => control.changeUser(await withHash(setting)),
       (address) => setUser(address, setting, CHANGE_TIMEOUT_MS, this.deps.dialer),
@@ -206,7 +204,7 @@ export class NodeAdmin implements ClusterAdmin {
   private requireVersion(version: number, what: string): void {
     if ((this.deps.plane.currentView?.clusterVersion ?? 0) >= version) return;
     const needed = `${what} need release ${releaseOf(version)} on all nodes`;
-    throw new DcacheError('INVALID_ARGUMENT', `${needed}: dcache cluster status names those that are older`);
+    throw new DcacheError('INVALID_ARGUMENT', `${needed}: dcache cluster status lists the older nodes`);
   }
 
   /** A leader of an earlier release could only say that it does not know the request. */

@@ -38,7 +38,7 @@ export function parseConfig(path: string, typed: string): NodeOptions {
     const line = lineOf(pair.key, lines);
     const key = fieldOf(name);
     if (key === undefined) throw invalid(path, line, unknownField(name));
-    if (key in options) throw invalid(path, line, `${key} stands there twice`);
+    if (key in options) throw invalid(path, line, `${key} is set twice`);
     options[key] = checkKind(path, line, key, values[name]);
     origins[key] = `${path}, line ${line}: ${key}`;
   }
@@ -67,7 +67,10 @@ function fieldOf(name: string): SettingName | undefined {
 
 function unknownField(name: string): string {
   const near = SETTING_NAMES.filter((known) => distance(lettersOf(name), lettersOf(known)) <= MAX_DISTANCE);
-  return `unknown field "${name}"; ${near.length > 0 ? `did you mean ${near.join(' or ')}?` : `there are ${SETTING_NAMES.join(', ')}`}`;
+  return (
+    `unknown field "${name}"; ` +
+    `${near.length > 0 ? `did you mean ${near.join(' or ')}?` : `the fields are ${SETTING_NAMES.join(', ')}`}`
+  );
 }
 
 /** Line ends of an old Mac, and no-break spaces around names and values, as web pages have them, are nothing to YAML. */

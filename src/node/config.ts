@@ -100,7 +100,7 @@ function resolve(options: NodeOptions, placeNumber: number, machine: MachineLimi
   const mode = resolveMode(options.mode);
   const nodeId = options.id ?? defaults.nodeId;
   if (!isNodeId(nodeId)) {
-    throw invalid('id', nodeId, 'lower-case letters, digits and dashes, 32 at most, a letter first');
+    throw invalid('id', nodeId, 'up to 32 lower-case letters, digits and dashes, starting with a letter');
   }
   const clientListen = address('listen', options.listen ?? defaults.clientListen);
   const controlListen = address('controlListen', options.controlListen ?? defaults.controlListen);
@@ -181,7 +181,7 @@ function resolveFounders(
     );
   }
   if (options.nodes !== undefined)
-    throw new DcacheError('CONFIG_INVALID', '--nodes and --peers exclude each other: --peers names all nodes');
+    throw new DcacheError('CONFIG_INVALID', '--nodes and --peers are mutually exclusive: --peers names all nodes');
   const founders = options.peers.map(parsePeer);
   const names = new Set(founders.map((founder) => founder.nodeId));
   if (names.size < founders.length) throw new DcacheError('CONFIG_INVALID', '--peers names a node twice');
@@ -256,7 +256,7 @@ function resolveMemoryRules(options: NodeOptions, nodes: number, cgroup: Cgroup 
     throw invalid('maxMemory', text, 'bytes from 1mb to 16gb, like 512mb, 2gb or 1073741824, or off, or auto');
   }
   if (maxBytes === Infinity && policy !== 'noeviction') {
-    throw invalid('eviction', policy, 'noeviction as long as --max-memory sets no cap: nothing would ever be evicted');
+    throw invalid('eviction', policy, 'noeviction unless --max-memory sets a limit: nothing would ever be evicted');
   }
   return { maxBytes, policy };
 }
@@ -264,8 +264,7 @@ function resolveMemoryRules(options: NodeOptions, nodes: number, cgroup: Cgroup 
 function resolveCompression({ compression, compressionExcept = [] }: NodeOptions): CompressionRules {
   const word = compression ?? SETTINGS.compression.default;
   if (word !== 'on' && word !== 'off') throw invalid('compression', word, 'on or off');
-  if (compressionExcept.includes(''))
-    throw invalid('compressionExcept', '', 'beginnings of keys, like session: or csrf:');
+  if (compressionExcept.includes('')) throw invalid('compressionExcept', '', 'key prefixes, like session: or csrf:');
   return { isOn: word === 'on', exceptPrefixes: compressionExcept.map((prefix) => new TextEncoder().encode(prefix)) };
 }
 
@@ -298,7 +297,7 @@ function resolveSecurity(options: NodeOptions): SecurityOptions | undefined {
     const way = 'give --cluster-secret-file, or --tls-cert, --tls-key and --tls-ca';
     throw new DcacheError(
       'CONFIG_INVALID',
-      `--tls-mode ${mode} needs something by which nodes know one another: ${way}`,
+      `--tls-mode ${mode} needs credentials with which nodes authenticate each other: ${way}`,
     );
   }
   return { takesPlain: mode === 'prefer', clients, nodes };
@@ -313,7 +312,7 @@ function filesOf(
 ): CertificateFiles | undefined {
   if (cert === undefined && key === undefined && ca === undefined) return undefined;
   if (cert === undefined || key === undefined) {
-    throw new DcacheError('CONFIG_INVALID', `--${flag}-cert and --${flag}-key belong together: give both`);
+    throw new DcacheError('CONFIG_INVALID', `--${flag}-cert and --${flag}-key are required together`);
   }
   return { cert, key, ca };
 }
@@ -325,14 +324,14 @@ function proofOf(
 ): NodeProof | undefined {
   if (secretFile !== undefined) {
     if (ofNodes === undefined) return { by: 'secret', file: secretFile };
-    throw new DcacheError('CONFIG_INVALID', '--cluster-secret-file and --node-tls-cert exclude each other');
+    throw new DcacheError('CONFIG_INVALID', '--cluster-secret-file and --node-tls-cert are mutually exclusive');
   }
   const files = ofNodes ?? clients;
   if (files === undefined) return undefined;
   if (files.ca === undefined) {
     const flag = ofNodes === undefined ? '--tls-ca' : '--node-tls-ca';
-    const way = `give ${flag}, the authority of their certificates, or --cluster-secret-file`;
-    throw new DcacheError('CONFIG_INVALID', `nodes have to know one another before they speak TLS: ${way}`);
+    const way = `give ${flag}, the CA of their certificates, or --cluster-secret-file`;
+    throw new DcacheError('CONFIG_INVALID', `TLS requires that nodes can authenticate each other: ${way}`);
   }
   return { by: 'certificate', files: { ...files, ca: files.ca }, hasOwnAuthority: ofNodes !== undefined };
 }

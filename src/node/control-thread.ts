@@ -65,7 +65,8 @@ async function createControlActor(
     await closeLog();
     throw new DcacheError(
       'CONFIG_INVALID',
-      `the data folder ${dataFolder} belongs to ${identity.nodeId} in ${identity.mode} mode; start it with --id ${identity.nodeId} --mode ${identity.mode}, or choose another --data-dir`,
+      `the data directory ${dataFolder} belongs to ${identity.nodeId} in ${identity.mode} mode; start it with ` +
+        `--id ${identity.nodeId} --mode ${identity.mode}, or choose another --data-dir`,
     );
   }
   const files = new SnapshotFolder(snapshotFolder(dataFolder));

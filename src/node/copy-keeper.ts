@@ -47,7 +47,7 @@ export class CopyKeeper {
       for (const folder of await this.folder.kept()) {
         logger.warn(
           { folder },
-          'files of values that were set aside still take disk space; remove them when they are no longer needed',
+          'value files that were set aside still use disk space; remove them when they are no longer needed',
         );
       }
       await this.folder.hold(await values.files());
@@ -68,11 +68,11 @@ export class CopyKeeper {
         folders = await this.folder.keep();
       }
       for (const folder of folders)
-        logger.warn({ folder }, `files of values are set aside instead of deleted, because ${reason}`);
+        logger.warn({ folder }, `value files are set aside instead of deleted, because ${reason}`);
     });
     const refuse = (error: unknown): never => {
       const way = `move them out of ${values.path} or free disk space, and restart the node`;
-      throw new Error(`files of values could not be set aside (${reasonOf(error)}): ${way}`, { cause: error });
+      throw new Error(`value files could not be set aside (${reasonOf(error)}): ${way}`, { cause: error });
     };
     values.allowRemovalsAfter(kept.catch(refuse));
   }
@@ -106,7 +106,7 @@ export class CopyKeeper {
     const { values, logger } = this.deps;
     const done = this.work.then(task);
     this.work = done.catch((error: unknown) => {
-      logger.warn({ ...errorFields(error), folder: this.folder.path }, 'files of values cannot be set aside');
+      logger.warn({ ...errorFields(error), folder: this.folder.path }, 'value files cannot be set aside');
     });
     values.allowRemovalsAfter(this.work);
     return done;

@@ -13,5 +13,5 @@ export function resolveDataDir(path: string, home = homedir()): string {
   if (begin === undefined && !/^~|(?:^|[/\\])\$[\w{]/.test(path)) return path;
   if (existsSync(path)) return resolve(path);
   if (begin !== undefined) return join(home, path.slice(begin.length));
-  throw invalid('dataDir', path, 'written out: only ~ and $HOME are replaced, at its beginning');
+  throw invalid('dataDir', path, 'a literal path: only a leading ~ or $HOME is expanded');
 }

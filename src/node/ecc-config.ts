@@ -93,7 +93,7 @@ const ZONE = /^[!-~]{1,253}$/;
 
 function resolveZone(text = ''): string {
   if (!ZONE.test(text))
-    throw invalid('zone', text, 'letters, digits and signs without spaces, 253 at most, like rack-7');
+    throw invalid('zone', text, 'up to 253 letters, digits and punctuation without spaces, like rack-7');
   return text;
 }
 
@@ -107,15 +107,17 @@ export function refuseEccOptions(options: NodeOptions): void {
   for (const name of SETTING_NAMES) {
     const value = options[name];
     if (settingOf(name).onlyIn === 'ecc' && value !== undefined)
-      throw invalid(name, String(value), 'left out in raft mode: it is for --mode ecc');
+      throw invalid(name, String(value), 'omitted in raft mode: it applies to --mode ecc');
   }
 }
 
 /** RS(k, m), by the number of nodes unless both are given. Throws CONFIG_INVALID with the relation that does not hold. */
 export function resolveCode({ k, m }: Pick<NodeOptions, 'k' | 'm'>, nodes: number): Code {
   if (k === undefined && m === undefined) return defaultCode(nodes);
-  if (k === undefined) throw invalid('m', String(m), 'given together with --k: the two make up the code RS(k, m)');
-  if (m === undefined) throw invalid('k', String(k), 'given together with --m: the two make up the code RS(k, m)');
+  if (k === undefined)
+    throw invalid('m', String(m), 'given together with --k: the two define the erasure code RS(k, m)');
+  if (m === undefined)
+    throw invalid('k', String(k), 'given together with --m: the two define the erasure code RS(k, m)');
   const problem = checkCode(k, m, nodes);
   if (problem !== undefined) throw problem;
   return { k, m };
@@ -128,7 +130,7 @@ function resolveRate(given: string | number | undefined): number {
   const text = String(given ?? 'off');
   const bytesPerSecond = text === 'off' ? Infinity : parseBytes(text);
   if (bytesPerSecond === undefined || bytesPerSecond < MIN_RECOVERY_RATE) {
-    throw invalid('recoveryRate', text, 'off, or bytes a second of at least 64kb, like 50mb');
+    throw invalid('recoveryRate', text, 'off, or at least 64kb (bytes per second), like 50mb');
   }
   return bytesPerSecond;
 }
@@ -162,7 +164,7 @@ function checkCap({ maxBytes }: MemoryRules, { k, m }: Code): void {
   throw invalid(
     'maxMemory',
     String(maxBytes),
-    `${least}mb at least for RS(${k}, ${m}), whose nodes hold ${partitionsHeld(shape)} partitions each: ` +
-      'for each, memory is held back that deletes and cleaning take',
+    `${least}mb at least for RS(${k}, ${m}), whose nodes hold ${partitionsHeld(shape)} partitions each: each ` +
+      'partition reserves memory for deletes and cleaning',
   );
 }

@@ -175,7 +175,8 @@ export class EccPlane implements NodePlane {
     if (!(rules instanceof DerivedMemoryRules) || !rules.raise(neededBytes, isRefilling)) return false;
     logger.warn(
       { maxBytes: rules.maxBytes, cgroupBytes: rules.cgroup.limitBytes },
-      `the existing data exceed the derived memory limit, which is raised to ${presentBytes(rules.maxBytes)}: give the cgroup more memory, or set --max-memory`,
+      `the existing data exceeds the derived memory limit, which is raised to ${presentBytes(rules.maxBytes)}: ` +
+        'give the cgroup more memory, or set --max-memory',
     );
     return true;
   }
@@ -185,7 +186,11 @@ export class EccPlane implements NodePlane {
     const { kernel, addonProblem } = chooseKernel();
     const { logger, metrics } = this.deps;
     if (addonProblem === null) logger.info({ kernel: kernel.name, k, m }, 'erasure code ready');
-    else logger.warn({ problem: addonProblem }, 'plain TypeScript stands in for the addon of the codec');
+    else
+      logger.warn(
+        { problem: addonProblem },
+        'the native erasure coding addon is unavailable; using the TypeScript implementation',
+      );
     const codec = new ErasureCodec(erasureCode(k, Math.max(1, m)), kernel);
     const threads = Math.max(1, Math.min(MAX_CODEC_THREADS, availableParallelism() - 1));
     this.codecPool = new CodecPool({ codec, threads, metrics });

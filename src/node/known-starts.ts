@@ -49,7 +49,10 @@ export class KnownStarts {
       await writeFile(`${this.path}.new`, `${JSON.stringify(Object.fromEntries(this.commands), null, 2)}\n`);
       await rename(`${this.path}.new`, this.path);
     } catch (error) {
-      this.logger.warn(errorFields(error), 'how other nodes are started is known only until this one stops');
+      this.logger.warn(
+        errorFields(error),
+        'the start commands of other nodes could not be saved, and will be lost when this node stops',
+      );
     }
   }
 

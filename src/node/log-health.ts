@@ -13,7 +13,8 @@ export class LogHealth {
     const limitMs = Math.round(ecc === undefined ? timings.hangMs : overdueFlushMs(ecc.timings));
     this.description = `the disk of ${nodeId} hangs: a write to the Raft log has not completed within ${limitMs} ms`;
     this.watch = new LogWatch(this.memory, limitMs, (isOverdue) => {
-      if (isOverdue) logger.error({ folder: dataFolder }, `${this.description}; the node takes no part until it does`);
+      if (isOverdue)
+        logger.error({ folder: dataFolder }, `${this.description}; the node does not participate until it completes`);
       else logger.info({ folder: dataFolder }, 'the overdue write to the Raft log has completed');
       onChange();
     });

@@ -75,12 +75,13 @@ const SCRAPE_WAIT_MS = 250;
 /** What a client that speaks plain text to a port for TLS is told. */
 const REDIS: PortProtocol = {
   protocols: [],
-  refusal: '-ERR this port wants TLS: connect with rediss:// or --tls\r\n',
+  refusal: '-ERR this port requires TLS: connect with rediss:// or --tls\r\n',
 };
 const HTTP: PortProtocol = {
   protocols: ['http/1.1'],
   refusal:
-    'HTTP/1.1 400 Bad Request\r\nConnection: close\r\nContent-Length: 41\r\n\r\nThis port wants TLS: ask it by https://.\n',
+    'HTTP/1.1 400 Bad Request\r\nConnection: close\r\nContent-Length: 38\r\n\r\nThis port requires TLS: use ' +
+    'https://.\n',
 };
 const CONTROL_THREAD = new URL('./control-thread.js', import.meta.url);
 
@@ -369,7 +370,7 @@ export class Node {
       onStuck: () => {
         this.logger.error(
           {},
-          'the control thread does not end: the process is killed, with all that it has answered on disk',
+          'the control thread does not stop: killing the process; all acknowledged data is on disk',
         );
         process.kill(process.pid, 'SIGKILL');
       },
@@ -408,10 +409,10 @@ export class Node {
 
   private onUsers(users: Users): void {
     this.service.access.setUsers(users);
-    this.logger.info({ users: users.length }, 'users known');
+    this.logger.info({ users: users.length }, 'user list loaded');
     if (users.length === 0 || protectsNodes(this.config.security)) return;
-    const told = 'there are users, but nodes cannot prove that they are nodes: nothing is taken that others forward';
-    this.logger.error({}, `${told}; start this one as it was, with --cluster-secret-file or certificates`);
+    const told = 'users exist, but nodes cannot authenticate each other: forwarded requests are rejected';
+    this.logger.error({}, `${told}; restart this node as before, with --cluster-secret-file or certificates`);
   }
 
   private maybePublishTopology(): void {
@@ -424,7 +425,7 @@ export class Node {
   private onView(view: ClusterView): void {
     const { role, term, leader, up, size } = view;
     const told = [role, term, leader, up, size].join(' ');
-    if (told !== this.loggedView) this.logger.info({ role, term, leader, up, size }, 'view of the cluster changed');
+    if (told !== this.loggedView) this.logger.info({ role, term, leader, up, size }, 'cluster view changed');
     this.loggedView = told;
     this.starts.onView(view);
     this.service.publishedVersion = view.clusterVersion;
@@ -444,14 +445,11 @@ export class Node {
     if (lost !== '') {
       this.logger.warn(
         { groups: lost },
-        'a loss of data was declared: the cluster goes on with what the survivors have',
+        'a data loss was declared: the cluster continues with the data of the surviving nodes',
       );
     }
     if (empty !== '') {
-      this.logger.warn(
-        { groups: empty },
-        'all nodes have been started anew: what the cluster held is gone, it begins empty',
-      );
+      this.logger.warn({ groups: empty }, 'all nodes have restarted without their data: the cluster starts empty');
     }
     this.publishedMap = ecc.map;
     this.activity.events.onMap(ecc.map, Date.now());
@@ -463,10 +461,10 @@ export class Node {
   private fail(error: unknown): void {
     if (this.stopping !== undefined) {
       const refusedToWork = asDcacheError(error).code === 'SHUTTING_DOWN';
-      if (!refusedToWork) this.logger.error(errorFields(error), 'something failed while the node was stopping');
+      if (!refusedToWork) this.logger.error(errorFields(error), 'an error occurred while the node was stopping');
       return;
     }
-    this.logger.fatal(errorFields(error), 'the node fails');
+    this.logger.fatal(errorFields(error), 'the node failed');
     // What is still being opened has to be released as well. A start that fails does so by itself.
     this.stopping = this.starting.then(
       () => this.release(),
@@ -482,7 +480,7 @@ export class Node {
     try {
       if (!withAll) await this.handOver();
       const { requestsInFlight: requests } = this.store;
-      this.logger.info({ elapsedMs: elapsedMs(), requests }, 'stopping: answering what is under way');
+      this.logger.info({ elapsedMs: elapsedMs(), requests }, 'stopping: completing the requests in flight');
       await Promise.all([this.redisPorts.close(DRAIN_MS), withTimeout(this.store.drain(), DRAIN_MS)]);
     } finally {
       await this.release(true);
@@ -491,7 +489,7 @@ export class Node {
   }
 
   private async handOver(): Promise<void> {
-    this.logger.info({}, 'stopping: handing over what this node leads');
+    this.logger.info({}, 'stopping: handing over the roles of this node');
     // First: what it takes to leave the groups then goes through a process that has nothing else to hand over.
     await this.handOverLeadership();
     await Promise.all([this.failover.withdraw(), this.store.leave()]);

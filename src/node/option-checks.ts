@@ -13,7 +13,7 @@ export function address(option: SettingName, text: string, allowed = 'host:port,
 
 export function whole(option: SettingName, value: number, low: number, high: number): number {
   if (!Number.isSafeInteger(value) || value < low || value > high)
-    throw invalid(option, String(value), `a whole number from ${low} to ${high}`);
+    throw invalid(option, String(value), `an integer from ${low} to ${high}`);
   return value;
 }
 
@@ -22,7 +22,7 @@ export function durationOrOff(option: SettingName, text: string, lowMs: number, 
   if (text === 'off') return 0;
   const ms = durationMs(text);
   if (ms === undefined || ms < lowMs || ms > highMs) {
-    throw invalid(option, text, `a time from ${lowMs}ms to ${highMs / DAY_MS}d, like 500ms, 30s or 24h, or off`);
+    throw invalid(option, text, `a duration from ${lowMs}ms to ${highMs / DAY_MS}d, like 500ms, 30s or 24h, or off`);
   }
   return ms;
 }

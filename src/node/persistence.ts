@@ -85,7 +85,7 @@ export class Persistence {
     const [groups, files] = await Promise.all([this.folder.groups(), this.folder.journalFiles()]).catch(refuse);
     const progress = new Progress(say);
     let left = groups.length + files.length;
-    const onFile = (): void => progress.maybeSay(`${self.nodeId} reads its values: ${left--} files left`);
+    const onFile = (): void => progress.maybeSay(`${self.nodeId} is loading its values: ${left--} files left`);
     this.isReading = true;
     const read = await this.readImages(groups, files.length > 0, onFile);
     const { images, journal } = await this.replay(read, files, onFile);
@@ -96,7 +96,7 @@ export class Persistence {
     this.isReading = false;
     const bytes = images.reduce((sum, image) => sum + heldBytesOf(image), 0);
     const time = presentTime(performance.now() - startedAtMs);
-    if (bytes > 0) say(`${self.nodeId} has read its values, ${presentBytes(bytes)}, in ${time}`);
+    if (bytes > 0) say(`${self.nodeId} has loaded its values, ${presentBytes(bytes)}, in ${time}`);
   }
 
   private async readImages(
@@ -146,10 +146,7 @@ export class Persistence {
     for (const number of replay.damagedFiles) {
       const file = this.folder.journalOf(number);
       this.restoredImages.noteUnreadFile();
-      logger.warn(
-        { file },
-        'a file of the journal is damaged or missing: what rests on it is refilled from other nodes',
-      );
+      logger.warn({ file }, 'a journal file is corrupt or missing: the affected data is resynced from other nodes');
     }
     const found = replay.finish();
     const needed = found.images.filter(({ lives }) => lives.length > 0);
@@ -185,7 +182,7 @@ export class Persistence {
     const onWritten = (bytes: number): void => {
       written += bytes;
       const left = presentBytes(Math.max(0, total - written));
-      progress.maybeSay(`${self.nodeId} writes its values: ${left} left; a second signal ends it without them`);
+      progress.maybeSay(`${self.nodeId} is writing its values: ${left} left; a second signal stops it without them`);
     };
     const failures: unknown[] = [];
     if (images.length > 0) await this.copies.releaseIfServed();
@@ -197,9 +194,9 @@ export class Persistence {
         .catch((error: unknown) => failures.push(error));
     }
     if (failures.length > 0) {
-      const what = `${failures.length} files of values could not be written to ${this.folder.path}`;
+      const what = `${failures.length} value files could not be written to ${this.folder.path}`;
       const way =
-        'they are rebuilt from the other nodes if enough of those have theirs; make room, or use --persist off';
+        'they are rebuilt from the other nodes if enough of those have theirs; free some disk space, or use --persist off';
       throw new DcacheError('DISK_FULL', `${what} (${reasonOf(failures[0])}): ${way}`);
     }
     const time = presentTime(performance.now() - startedAtMs);
@@ -213,24 +210,24 @@ export class Persistence {
     try {
       const image = await this.folder.read(file, (source) => decodeImage(source, memory));
       const { damaged } = image;
-      if (damaged > 0) logger.warn({ file, damaged }, 'blocks of a file of values are damaged: they are rebuilt');
+      if (damaged > 0) logger.warn({ file, damaged }, 'blocks of a value file are corrupt: they will be rebuilt');
       return image;
     } catch (error) {
       if (!(error instanceof MalformedBytes) && !isMediaError(error)) this.refuse(reasonOf(error), READABLE);
-      logger.warn({ file }, `a file of values is left out, and its part rebuilt from other nodes: ${reasonOf(error)}`);
+      logger.warn({ file }, `a value file is skipped, and its data rebuilt from other nodes: ${reasonOf(error)}`);
       this.unread.push(group);
       return undefined;
     }
   }
 
   private refuseForMemory(): never {
-    this.refuse(`they take more than ${presentBytes(this.deps.maxBytes)}`, 'give it the --max-memory that it had');
+    this.refuse(`they take more than ${presentBytes(this.deps.maxBytes)}`, 'restore its previous --max-memory');
   }
 
   /** To go on without them would lose them for a reason that a person can mend. */
   private refuse(why: string, way: string): never {
     const what = `the values in ${this.folder.path} cannot be read (${why})`;
-    throw new DcacheError('CONFIG_INVALID', `${what}: ${way}, or remove that folder to start the node without them`);
+    throw new DcacheError('CONFIG_INVALID', `${what}: ${way}, or remove that directory to start the node without them`);
   }
 
   private remove(group: number): void {
@@ -249,12 +246,12 @@ export class Persistence {
 
   private later(chore: () => Promise<void>): void {
     this.chores = this.chores.then(chore).catch((error: unknown) => {
-      this.deps.logger.warn(errorFields(error), 'the folder of values cannot be looked after');
+      this.deps.logger.warn(errorFields(error), 'maintenance of the values directory failed');
     });
   }
 }
 
-const READABLE = 'start the node as the user who owns its data folder';
+const READABLE = 'start the node as the user who owns its data directory';
 
 /** Says nothing of what is over soon. */
 class Progress {

@@ -69,7 +69,10 @@ export class ProcessMemory {
 export function openProcessMemory(logger: Logger): ProcessMemory {
   const { allocator, problem } = loadAllocator();
   if (allocator === undefined) {
-    logger.warn({ problem }, 'this node cannot return free memory to the operating system; `dcache doctor` says more');
+    logger.warn(
+      { problem },
+      'this node cannot return free memory to the operating system; `dcache doctor` has details',
+    );
   }
   allocator?.configureHeap();
   return new ProcessMemory(allocator, PROCESS_METERS);

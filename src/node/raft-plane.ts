@@ -132,7 +132,8 @@ export class RaftPlane implements NodePlane, DataPlane {
   scrub(): never {
     throw new DcacheError(
       'INVALID_ARGUMENT',
-      'in raft mode there is no parity to scrub: each node has every value, and builds its store anew from its log when it is started again',
+      'in raft mode there is no parity to scrub: each node has every value, and rebuilds its store from its ' +
+        'log at startup',
     );
   }
 

@@ -256,7 +256,7 @@ function downReport(member: ListedNode, mode: string): Omit<NodeReport, 'startCo
     reachable: 0,
   };
   const { nodeId, raftId, clientAddress, controlAddress, httpAddress } = member;
-  const texts = { role: 'down', leader: '', version: '', clusterId: '', mode, notServing: 'no answer' };
+  const texts = { role: 'down', leader: '', version: '', clusterId: '', mode, notServing: 'unreachable' };
   const addresses = { clientAddress, controlAddress, httpAddress, redisAddress: '' };
   return {
     ...numbers,

@@ -25,80 +25,88 @@ export interface Setting {
 export const SETTINGS = {
   mode: {
     kind: 'text',
-    description: 'how the cluster keeps values: ecc, once with parity, or raft, on every node',
+    description: 'storage mode: ecc (erasure coding), or raft (a full replica on every node)',
     helpValue: 'ecc|raft',
     default: DEFAULT_MODE,
     anyCase: true,
   },
   id: {
     kind: 'text',
-    description: 'name of the node',
+    description: 'id of the node',
     default: 'the first of n1, n2, ... that is not running on this machine',
   },
   nodes: {
     kind: 'whole number',
-    description: 'number of nodes of the default layout',
+    description: 'number of nodes in the default layout',
     default: `${DEFAULT_NODES.ecc} in ecc mode, ${DEFAULT_NODES.raft} in raft mode`,
   },
   /** Not `port`: Kubernetes gives DCACHE_PORT to all who are beside a service of that name. */
   basePort: {
     kind: 'whole number',
-    description: 'ports of the default layout begin here: another cluster on the same machine has others',
+    description: 'first port of the default layout; a second cluster on the same machine needs another one',
     helpValue: 'PORT',
     default: BASE_PORT,
   },
   /** Data positions of a group; given together with m. */
   k: {
     kind: 'whole number',
-    description: 'nodes that it takes to serve',
-    default: 'by the number of nodes, 3 of 5',
+    description: 'data shards: the number of nodes needed to serve',
+    default: 'depends on the number of nodes, 3 of 5',
     onlyIn: 'ecc',
   },
   /** Parity positions of a group; given together with k. */
   m: {
     kind: 'whole number',
-    description: 'nodes that may fail',
-    default: 'by the number of nodes, 2 of 5',
+    description: 'parity shards: the number of node failures tolerated',
+    default: 'depends on the number of nodes, 2 of 5',
     onlyIn: 'ecc',
   },
   /** First members: id=host:port, their control addresses. */
   peers: {
     kind: 'list of texts',
-    description: 'all nodes that found the cluster, with their control addresses',
+    description: 'the initial members of the cluster, with their control addresses',
     helpValue: 'ID=HOST:PORT,...',
   },
-  listen: { kind: 'text', description: 'where clients connect', helpValue: 'HOST:PORT' },
-  controlListen: { kind: 'text', description: 'where the other nodes connect', helpValue: 'HOST:PORT' },
+  listen: { kind: 'text', description: 'listen address for gRPC clients and the command line', helpValue: 'HOST:PORT' },
+  controlListen: {
+    kind: 'text',
+    description: 'listen address for control traffic between nodes',
+    helpValue: 'HOST:PORT',
+  },
   /** ecc mode: where the data links of the other nodes connect. */
   dataListen: {
     kind: 'text',
-    description: 'where the data links of the other nodes connect',
+    description: 'listen address for data links between nodes',
     helpValue: 'HOST:PORT',
     onlyIn: 'ecc',
   },
   /** host:port, or `off`. */
-  httpListen: { kind: 'text', description: 'where /metrics and /healthz are, or off', helpValue: 'HOST:PORT|off' },
+  httpListen: {
+    kind: 'text',
+    description: 'listen address for the dashboard, /metrics and /healthz, or off',
+    helpValue: 'HOST:PORT|off',
+  },
   /** Where Redis clients connect: host:port, or `off`. */
   redisListen: {
     kind: 'text',
-    description: 'where Redis clients connect, or off',
+    description: 'listen address for Redis clients, or off',
     helpValue: 'HOST:PORT|off',
     default: '127.0.0.1:7501 for n1, 7502 for n2, ...',
   },
   redisClusterListen: {
     kind: 'text',
-    description: 'where clients of Redis Cluster connect, or off',
+    description: 'listen address for Redis Cluster clients, or off',
     helpValue: 'HOST:PORT|off',
     default: '127.0.0.1:7601 for n1, 7602 for n2, ...',
   },
   redisAdvertise: {
     kind: 'text',
-    description: 'where clients of Redis Cluster find that port, if it is elsewhere for them, as behind a mapped port',
+    description: 'address under which Redis Cluster clients reach that port, if it differs, as behind a mapped port',
     helpValue: 'HOST[:PORT]',
   },
   sentinelListen: {
     kind: 'text',
-    description: 'where Redis clients ask which node to use (Sentinel protocol), or off',
+    description: 'listen address for Sentinel clients, or off',
     helpValue: 'HOST:PORT|off',
     default: '127.0.0.1:7701 for n1, 7702 for n2, ...',
   },
@@ -121,15 +129,16 @@ export const SETTINGS = {
   redisHangUp: {
     kind: 'true or false',
     description:
-      'end a Redis connection in place of TRYAGAIN, CLUSTERDOWN or an unknown outcome, which stop workers of Celery',
+      'close a Redis connection instead of replying TRYAGAIN, CLUSTERDOWN or an unknown outcome, which stop ' +
+      'Celery workers',
   },
   /** Host under which the other nodes and clients reach this one; the host of `listen` if left out. */
-  advertiseHost: { kind: 'text', description: 'host by which others reach this node' },
-  dataDir: { kind: 'text', description: 'folder of the log', default: '.dcache/MODE/ID' },
+  advertiseHost: { kind: 'text', description: 'host name or address that this node advertises' },
+  dataDir: { kind: 'text', description: 'data directory', default: '.dcache/MODE/ID' },
   /** With an empty data folder: to take the place of the node of its name even if that one was at another address. */
   replace: {
     kind: 'true or false',
-    description: 'with an empty data folder: take the place of the node of this name, which was at another address',
+    description: 'with an empty data directory: replace the member with this id, which had another address',
   },
   logLevel: { kind: 'text', description: 'debug, info, warn, error or fatal', default: 'info', anyCase: true },
   logFormat: { kind: 'text', description: 'json, pretty or auto', default: 'auto', anyCase: true },
@@ -139,50 +148,50 @@ export const SETTINGS = {
     description: 'unit of --heartbeat-ticks and --election-ticks in ms',
     default: 50,
   },
-  heartbeatTicks: { kind: 'whole number', description: 'ticks between heartbeats of the leader', default: 2 },
+  heartbeatTicks: { kind: 'whole number', description: 'ticks between Raft heartbeats', default: 2 },
   electionTicks: { kind: 'whole number', description: 'ticks without a leader before an election', default: 6 },
   /** A main thread that has not run for so long is taken for hung. */
   hangMs: {
     kind: 'whole number',
-    description: 'give leadership away when the main thread has not run for this long',
+    description: 'transfer leadership when the main thread has been unresponsive for this long',
     default: 2_000,
   },
   /** ecc mode: between two heartbeats of a node. */
   heartbeatMs: {
     kind: 'whole number',
-    description: 'between two heartbeats of a node',
+    description: 'interval between the heartbeats of a node',
     default: DEFAULT_ECC_TIMINGS.heartbeatMs,
     onlyIn: 'ecc',
   },
   /** ecc mode: how long a node may answer after a heartbeat. */
   leaseMs: {
     kind: 'whole number',
-    description: 'how long a node may answer after a heartbeat',
+    description: 'lease duration: how long a node may serve after a heartbeat',
     default: DEFAULT_ECC_TIMINGS.leaseMs,
     onlyIn: 'ecc',
   },
   driftPercent: {
     kind: 'whole number',
-    description: 'how much slower one clock may run than another',
+    description: 'maximum clock rate drift between nodes',
     default: DEFAULT_ECC_TIMINGS.driftPercent,
     onlyIn: 'ecc',
   },
   heartbeatTimeoutMs: {
     kind: 'whole number',
-    description: 'take a node out when it has sent no heartbeat for this long',
+    description: 'mark a node as failed when it has sent no heartbeat for this long',
     default: DEFAULT_ECC_TIMINGS.heartbeatTimeoutMs,
     onlyIn: 'ecc',
   },
   linkTimeoutMs: {
     kind: 'whole number',
-    description: 'take one of two nodes out when messages between them are not acknowledged for this long',
+    description: 'mark one of two nodes as failed when messages between them are unacknowledged for this long',
     default: DEFAULT_ECC_TIMINGS.linkTimeoutMs,
     onlyIn: 'ecc',
   },
   /** ecc mode: how long a node is away before its segments are rebuilt elsewhere, like 30s; `off`: only when they are asked for. */
   rebuildDelay: {
     kind: 'text',
-    description: 'rebuild the segments of a node that has been away for this long before they are asked for, or off',
+    description: 'rebuild the segments of a node in the background once it has been down for this long, or off',
     helpValue: 'TIME|off',
     default: '30s',
     onlyIn: 'ecc',
@@ -190,7 +199,7 @@ export const SETTINGS = {
   /** ecc mode: lease or confirmed, see EccConfig.confirmsReads. */
   reads: {
     kind: 'text',
-    description: 'answer reads under a lease, or have each confirmed by other nodes, for machines that may be paused',
+    description: 'serve reads under a lease, or confirm each with other nodes, for machines that may be paused',
     helpValue: 'lease|confirmed',
     default: 'lease',
     onlyIn: 'ecc',
@@ -199,7 +208,7 @@ export const SETTINGS = {
   /** ecc mode: between two scrubs of everything that a node holds, like 24h; `off`: none by itself. */
   scrubInterval: {
     kind: 'text',
-    description: 'check everything that the node holds this often, like 24h, or off',
+    description: 'interval of the background scrub, like 24h, or off',
     helpValue: 'TIME|off',
     default: '24h',
     onlyIn: 'ecc',
@@ -208,7 +217,8 @@ export const SETTINGS = {
   persist: {
     kind: 'text',
     description:
-      'when values are written to the data folder: never, at a stop, once a second, or before a write is answered; `cluster persist` overrides it',
+      'when values are written to the data directory: never, at shutdown, once per second, or before each ' +
+      'write is acknowledged; `cluster persist` overrides it',
     helpValue: 'off|stop|everysec|always',
     default: 'stop',
     onlyIn: 'ecc',
@@ -217,7 +227,8 @@ export const SETTINGS = {
   /** ecc mode: wait or reset; see LossPolicy. */
   onLoss: {
     kind: 'text',
-    description: 'when too many nodes have lost what they held, wait for `cluster recover`, or reset: go on without it',
+    description:
+      'when too many nodes have lost their data: wait for `cluster recover`, or reset and continue without it',
     helpValue: 'wait|reset',
     default: 'wait',
     onlyIn: 'ecc',
@@ -226,7 +237,7 @@ export const SETTINGS = {
   /** ecc mode: how long a node is away until others get its places and it loses its vote, like 10m; `off`: it keeps them until it is removed. */
   replaceAfter: {
     kind: 'text',
-    description: 'give the places of a node that has been away for this long to others, or off',
+    description: 'reassign the shards of a node once it has been down for this long, or off',
     helpValue: 'TIME|off',
     default: '10m',
     onlyIn: 'ecc',
@@ -234,9 +245,9 @@ export const SETTINGS = {
   /** ecc mode: nodes of one zone fail together; the machine if left out. */
   zone: {
     kind: 'text',
-    description: 'name of what fails together with the node, like a rack: the parts of a value go to different zones',
+    description: 'failure domain of the node, like a rack: the shards of a value are spread over zones',
     helpValue: 'NAME',
-    default: 'the host by which others reach the node',
+    default: 'the advertised host of the node',
     onlyIn: 'ecc',
   },
   /** A snapshot is taken when the log has grown by this much. */
@@ -248,22 +259,23 @@ export const SETTINGS = {
   /** Entries of the log kept behind a snapshot. */
   keptEntries: {
     kind: 'whole number',
-    description: 'entries of the log kept behind a snapshot, for followers that are a little late',
+    description: 'log entries kept after a snapshot, for lagging followers',
     default: 1_000,
   },
   /** ecc mode: bytes a second that a node sends to learners at most, with a unit like `50mb` if wanted; `off` for no limit. */
   recoveryRate: {
     kind: 'text or whole number',
-    description: 'most bytes a second sent to nodes that refill, like 50mb',
+    description: 'maximum bytes per second sent to resyncing nodes, like 50mb',
     helpValue: 'BYTES|off',
-    default: 'off, what clients leave',
+    default: 'off, which uses the capacity that clients leave',
     onlyIn: 'ecc',
   },
   /** Bytes that the store may hold: a whole number, or one with a unit like `512mb`; `off` for no cap; `auto` derives it from the cgroup. */
   maxMemory: {
     kind: 'text or whole number',
     description:
-      'most that the node may hold for data, everything counted; in raft mode the leader decides for all. auto derives it from the memory limit of the cgroup, and is off without one',
+      "memory limit for the node's data, including all overhead of the store; in raft mode the leader's limit " +
+      'applies to all. auto derives it from the memory limit of the cgroup, and is off without one',
     helpValue: 'BYTES|512mb|2gb|auto|off',
     default: 'auto',
   },
@@ -271,7 +283,8 @@ export const SETTINGS = {
   eviction: {
     kind: 'text',
     description:
-      'what to do when --max-memory is reached: refuse writes, or evict the least used (lru) or what expires first (ttl)',
+      'policy when --max-memory is reached: reject writes, or evict the least recently used keys (lru) or ' +
+      'those that expire first (ttl)',
     helpValue: 'noeviction|lru|ttl',
     anyCase: true,
   },
@@ -279,51 +292,51 @@ export const SETTINGS = {
   compression: {
     kind: 'text',
     description:
-      'store values smaller, by what they have in common; the leader decides whether the cluster begins with that',
+      "compress values with a shared dictionary; the leader's setting decides whether the cluster starts to compress",
     helpValue: 'on|off',
     default: 'off',
     anyCase: true,
   },
   compressionExcept: {
     kind: 'list of texts',
-    description: 'never compress values of keys that begin so',
+    description: 'never compress the values of keys with these prefixes',
     helpValue: 'PREFIX,...',
   },
   tlsCert: {
     kind: 'text',
-    description: 'certificate of this node, in PEM form, with those between it and the authority',
+    description: 'certificate of this node in PEM format, with its intermediate certificates',
     helpValue: 'FILE',
   },
   tlsKey: { kind: 'text', description: 'private key of that certificate', helpValue: 'FILE' },
-  tlsCa: { kind: 'text', description: 'authority that nodes and clients are checked against', helpValue: 'FILE' },
+  tlsCa: { kind: 'text', description: 'CA against which node and client certificates are verified', helpValue: 'FILE' },
   nodeTlsCert: {
     kind: 'text',
-    description: 'another certificate for the connections between nodes',
+    description: 'separate certificate for connections between nodes',
     helpValue: 'FILE',
     default: 'that of --tls-cert',
   },
   nodeTlsKey: { kind: 'text', description: 'private key of that certificate', helpValue: 'FILE' },
-  nodeTlsCa: { kind: 'text', description: 'authority of the certificates of nodes only', helpValue: 'FILE' },
+  nodeTlsCa: { kind: 'text', description: 'CA for node certificates only', helpValue: 'FILE' },
   clusterSecretFile: {
     kind: 'text',
-    description: 'secret by which nodes know one another, in the place of certificates; the same at all of them',
+    description: 'shared secret with which nodes authenticate each other, instead of certificates',
     helpValue: 'FILE',
   },
   tlsMode: {
     kind: 'text',
-    description: 'take TLS only, or (prefer) plain connections as well, while a cluster changes to it node by node',
+    description: 'require TLS, or (prefer) also accept plaintext during a rolling migration to TLS',
     helpValue: 'off|prefer|require',
-    default: 'require where there is a certificate or a secret',
+    default: 'require if there is a certificate or a secret',
     anyCase: true,
   },
   /** As `cluster start`, systemd and Docker can. */
   supervised: {
     kind: 'true or false',
-    description: 'somebody starts the node again whenever it ends, so `cluster restart` may just end it',
+    description: 'a supervisor restarts the node whenever it exits, so `cluster restart` may stop it',
   },
   insecure: {
     kind: 'true or false',
-    description: 'serve Redis clients of other machines in plain text, whoever they are',
+    description: 'accept unauthenticated plaintext Redis connections from other machines',
   },
 } as const satisfies Readonly<Record<string, Setting>>;
 

@@ -66,7 +66,8 @@ function warnIfExposed(config: NodeConfig, logger: Logger): void {
   if (!isExposed(config) || config.security !== undefined) return;
   logger.warn(
     { client: config.clientListen, control: config.controlListen },
-    'this node listens beyond loopback and believes everybody who reaches it: --cluster-secret-file protects the nodes, --tls-cert the clients as well',
+    'this node listens beyond loopback and accepts unauthenticated connections: --cluster-secret-file ' +
+      'protects traffic between nodes, and --tls-cert also protects clients',
   );
 }
 
@@ -93,7 +94,9 @@ function logLimits({ memoryRules, cgroup, connections }: NodeConfig, logger: Log
 function allTaken(places: number, cause: DcacheError): DcacheError {
   return new DcacheError(
     'PORT_IN_USE',
-    `all ${places} places of the default layout are taken (${cause.message}). The cluster is complete; for a larger one start every node with --nodes N, for a node of your own layout give --id, --listen, --control-listen and --peers`,
+    `all ${places} node ids of the default layout are in use (${cause.message}). The cluster is complete; ` +
+      'for a larger one start every node with --nodes N, and for a custom layout give --id, --listen, ' +
+      '--control-listen and --peers',
     { cause },
   );
 }

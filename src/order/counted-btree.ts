@@ -270,15 +270,15 @@ export class CountedBTree<Question, Answer> {
 
   /**
    * Upwards from a page that has lost some elements: empty pages go, and small ones are joined with a neighbour.
-   * @param restartsEmpty it has lost its first one, and somebody may look at that
+   * @param hasNewFirst it has lost its first one, and somebody may look at that
    */
-  private *mend(path: readonly Turn[], shrunk: Page, restartsEmpty: boolean): Generator<Question, void, Answer> {
+  private *mend(path: readonly Turn[], shrunk: Page, hasNewFirst: boolean): Generator<Question, void, Answer> {
     let page = shrunk;
     for (const [level, turn] of path.toReversed().entries()) {
       const { page: parent, number, index } = turn;
       if (page.length === 0) this.drop(turn, index, level);
       else {
-        if (restartsEmpty && !bytesEqual(this.firstOf(page, level), parent.firstAt(index))) {
+        if (hasNewFirst && !bytesEqual(this.firstOf(page, level), parent.firstAt(index))) {
           parent.splice(
             index,
             1,

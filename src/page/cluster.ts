@@ -12,17 +12,18 @@ const PERIOD_MS = 2_000;
 const PATIENCE_MS = 5_000;
 /** Of two, up to 16 TiB. */
 const POWERS = Array.from({ length: 45 }, (_, power) => 2 ** power);
-const IDLE = 'No requests now.';
+const HEALTH_CLASSES = { HEALTHY: 'well', DEGRADED: 'strained', UNAVAILABLE: 'bad' } as const;
+const IDLE = 'No requests.';
 
 const { ms, percent, perSecond } = sections;
-const state = element('p', { class: 'state', role: 'status' }, 'Asking the node …');
+const state = element('p', { class: 'state', role: 'status' }, 'Loading …');
 const asOf = element('p', { class: 'soft' });
 
 const parts = {
   findings: new Part(element('div'), sections.findings),
   recovery: new Part(element('ul'), (lines: readonly string[]) => lines.map((line) => element('li', {}, line))),
   nodes: new Part(element('div'), sections.nodes),
-  legend: new Part(element('ul', { class: 'legend', 'aria-label': 'What memory is for' }), sections.memoryLegend),
+  legend: new Part(element('ul', { class: 'legend', 'aria-label': 'Memory by use' }), sections.memoryLegend),
   groups: new Part(element('div'), sections.groups),
   busiest: new Part(element('div'), sections.busiest),
   largest: new Part(element('div'), sections.largest),
@@ -31,14 +32,14 @@ const parts = {
   clients: new Part(element('div'), sections.clients),
 };
 const charts = {
-  requests: new TimeChart({ title: 'Requests a second', present: perSecond, least: 10 }),
-  latency: new TimeChart({ title: 'Time to answer', present: ms, least: 1 }),
-  nodes: new TimeChart({ title: '99 of 100 requests, by the node that they came to', present: ms, least: 1 }),
-  late: new TimeChart({ title: 'How late each node was', present: ms, least: 10 }),
+  requests: new TimeChart({ title: 'Throughput (ops/s)', present: perSecond, least: 10 }),
+  latency: new TimeChart({ title: 'Latency', present: ms, least: 1 }),
+  nodes: new TimeChart({ title: 'p99 latency by node', present: ms, least: 1 }),
+  late: new TimeChart({ title: 'Event-loop lag', present: ms, least: 10 }),
   hits: new TimeChart({ title: 'Hit rate', present: (value) => percent(value), least: 1 }),
   keys: new TimeChart({ title: 'Keys', present: (value) => value.toLocaleString('en-US'), least: 10 }),
   memory: new TimeChart({ title: 'Memory', present: presentBytes, least: 1024 * 1024, steps: POWERS }),
-  evictions: new TimeChart({ title: 'Evictions and failures a second', present: perSecond, least: 1 }),
+  evictions: new TimeChart({ title: 'Evictions and errors per second', present: perSecond, least: 1 }),
 };
 
 const section = (title: string, ...children: readonly Child[]): HTMLElement =>
@@ -58,25 +59,25 @@ const span = element(
 );
 span.addEventListener('change', () => shown && timeline && showCharts(shown, timeline));
 
-const groups = folded('Who leads and holds what', parts.groups.node);
+const groups = folded('Shard placement', parts.groups.node);
 const recovery = section('Recovery', parts.recovery.node);
 document.body.append(
   element(
     'main',
     {},
     element('header', {}, element('h1', {}, 'dcache'), state, asOf),
-    section('What to do', parts.findings.node),
+    section('Problems', parts.findings.node),
     recovery,
     section('Nodes', parts.nodes.node, parts.legend.node, groups),
     section(
-      'Over time',
-      element('label', {}, 'The last ', span),
+      'History',
+      element('label', {}, 'Last ', span),
       element('div', { class: 'grid' }, ...Object.values(charts).map(({ node }) => node)),
     ),
-    section('What has happened lately', parts.events.node),
+    section('Recent events', parts.events.node),
     section('Look up a key', keySearch),
-    section('Busiest keys', parts.busiest.node),
-    section('Largest values found so far', parts.largest.node),
+    section('Hot keys', parts.busiest.node),
+    section('Largest keys found so far', parts.largest.node),
     section('Slow requests', parts.slow.node),
     section('Clients', parts.clients.node),
   ),
@@ -89,11 +90,10 @@ const byNode = new Map<string, Timeline>();
 function show(overview: Overview): void {
   timeline = joined(timeline, overview.timeline);
   for (const node of overview.nodes) byNode.set(node.nodeId, joined(byNode.get(node.nodeId), node.timeline));
-  const problems = overview.findings.filter(({ severity }) => severity === 'problem').length;
-  state.className = `state ${!overview.serves ? 'bad' : problems > 0 ? 'strained' : 'well'}`;
+  state.className = `state ${HEALTH_CLASSES[overview.health]}`;
   if (state.textContent !== overview.summary) state.textContent = overview.summary;
-  document.title = `${!overview.serves ? '✗ not serving' : problems > 0 ? '! trouble' : '✓'} dcache`;
-  asOf.textContent = `As of ${sections.clock(overview.atMs)}, told by ${location.host}. ${sections.code(overview)}`;
+  document.title = `${overview.health} · dcache`;
+  asOf.textContent = `As of ${sections.clock(overview.atMs)}, reported by ${location.host}. ${sections.code(overview)}`;
   parts.findings.show(overview.findings);
   recovery.hidden = overview.recovery.length === 0;
   parts.recovery.show(overview.recovery);
@@ -114,22 +114,22 @@ function show(overview: Overview): void {
 function showCharts({ now, nodes, total, atMs }: Overview, all: Timeline): void {
   const recent = since(all, atMs - Number(span.value) * 60_000);
   const times = recent.endMs.map(Number);
-  charts.requests.show(`Now ${perSecond(now.readsPerSecond)} reads, ${perSecond(now.writesPerSecond)} writes.`, times, [
-    { label: 'reads', values: recent.readsPerSecond },
-    { label: 'writes', values: recent.writesPerSecond },
-  ]);
-  charts.latency.show(
-    now.p50Ms === null ? IDLE : `Now half within ${ms(now.p50Ms)}, 99 of 100 within ${ms(now.p99Ms)}.`,
+  charts.requests.show(
+    `Now ${perSecond(now.readsPerSecond)} reads/s, ${perSecond(now.writesPerSecond)} writes/s.`,
     times,
     [
-      { label: 'half', values: recent.p50Ms },
-      { label: '99 of 100', values: recent.p99Ms },
+      { label: 'reads', values: recent.readsPerSecond },
+      { label: 'writes', values: recent.writesPerSecond },
     ],
   );
+  charts.latency.show(now.p50Ms === null ? IDLE : `Now p50 ${ms(now.p50Ms)}, p99 ${ms(now.p99Ms)}.`, times, [
+    { label: 'p50', values: recent.p50Ms },
+    { label: 'p99', values: recent.p99Ms },
+  ]);
   const slowest = (of: 'p99Ms' | 'lateMs'): string => {
     const first = nodes.toSorted((a, b) => (b.now?.[of] ?? 0) - (a.now?.[of] ?? 0))[0];
     if (first?.now === undefined) return '';
-    return first.now[of] === null ? IDLE : `Now most at ${first.nodeId}: ${ms(first.now[of])}.`;
+    return first.now[of] === null ? IDLE : `Now highest on ${first.nodeId}: ${ms(first.now[of])}.`;
   };
   const lines = (of: 'p99Ms' | 'lateMs') =>
     nodes.map(({ nodeId }) => {
@@ -139,11 +139,9 @@ function showCharts({ now, nodes, total, atMs }: Overview, all: Timeline): void 
     });
   charts.nodes.show(slowest('p99Ms'), times, lines('p99Ms'));
   charts.late.show(slowest('lateMs'), times, lines('lateMs'));
-  charts.hits.show(
-    now.hitRate === null ? 'No gets now.' : `Now ${percent(now.hitRate)} of the gets find a value.`,
-    times,
-    [{ label: 'hits', values: recent.hitRate }],
-  );
+  charts.hits.show(now.hitRate === null ? 'No gets.' : `Now ${percent(now.hitRate)} of the gets are hits.`, times, [
+    { label: 'hits', values: recent.hitRate },
+  ]);
   charts.keys.show(`Now ${total.keys.toLocaleString('en-US')}.`, times, [{ label: 'keys', values: recent.keys }]);
   charts.memory.show(
     `Now data ${presentBytes(total.bytes)}, resident ${presentResident(total.residentBytes)}.`,
@@ -153,10 +151,10 @@ function showCharts({ now, nodes, total, atMs }: Overview, all: Timeline): void 
       { label: 'resident', values: recent.residentBytes },
     ],
   );
-  const lost = `Now ${perSecond(now.evictionsPerSecond)} evictions, ${perSecond(now.failuresPerSecond)} failures.`;
+  const lost = `Now ${perSecond(now.evictionsPerSecond)} evictions/s, ${perSecond(now.failuresPerSecond)} errors/s.`;
   charts.evictions.show(lost, times, [
     { label: 'evictions', values: recent.evictionsPerSecond },
-    { label: 'failures', values: recent.failuresPerSecond },
+    { label: 'errors', values: recent.failuresPerSecond },
   ]);
 }
 
@@ -178,7 +176,9 @@ async function keepAsking(): Promise<void> {
         await ask();
       } catch (error) {
         state.className = 'state bad';
-        state.textContent = `${location.host} does not answer (${error instanceof Error ? error.message : String(error)}). What is below is old; another node may tell more.`;
+        state.textContent =
+          `${location.host} is unreachable (${error instanceof Error ? error.message : String(error)}). The data ` +
+          'below is stale; try another node.';
         document.title = '? dcache';
       }
     }

@@ -24,7 +24,7 @@ export const keySearch = element(
   element(
     'form',
     {},
-    element('label', { for: 'key' }, 'A key, or how it begins '),
+    element('label', { for: 'key' }, 'Key or prefix '),
     typed,
     ' ',
     element('button', { type: 'submit' }, 'Show'),
@@ -76,15 +76,15 @@ async function ask<Answer extends ShownKey | ShownKeys>(path: string, question: 
   return answer;
 }
 
-const lifeOf = (ttlMs: number | null): string => (ttlMs === null ? 'for ever' : presentTime(ttlMs));
+const presentTtl = (ttlMs: number | null): string => (ttlMs === null ? 'none' : presentTime(ttlMs));
 
 async function findKey(key: string): Promise<readonly Child[]> {
   const { type, bytes, ttlMs, value, fields, fieldCount, isWhole } = await ask<ShownKey>('/key.json', { key });
   const name = element('code', {}, legible(key, LONGEST));
   if (type === 'none') return [element('p', {}, 'There is no key ', name, '.')];
   const what = type === 'hash' ? `a hash of ${fieldCount} fields, ` : '';
-  const about = element('p', {}, name, `: ${what}${presentBytes(bytes)}, lives ${lifeOf(ttlMs)}`);
-  const rest = isWhole ? undefined : element('p', { class: 'soft' }, 'This is the beginning of it.');
+  const about = element('p', {}, name, `: ${what}${presentBytes(bytes)}, TTL ${presentTtl(ttlMs)}`);
+  const rest = isWhole ? undefined : element('p', { class: 'soft' }, 'The value is truncated.');
   if (type === 'string') return [about, element('pre', { tabindex: '0' }, legible(value)), rest];
   const rows = fields.map((field) => [legible(field.name, LONGEST), legible(field.value, 10 * LONGEST)]);
   return [about, table('Fields of the hash', ['field', 'value'], rows, ['field', 'value']), rest];
@@ -92,14 +92,14 @@ async function findKey(key: string): Promise<readonly Child[]> {
 
 async function listKeys(prefix: string, from: number): Promise<readonly Child[]> {
   const { keys, next } = await ask<ShownKeys>('/keys.json', { prefix, from });
-  const begin = prefix === '' ? 'keys' : 'keys that begin so';
-  const rows = keys.map(({ key, type, ttlMs }) => [keyButton(key), type, lifeOf(ttlMs)]);
+  const begin = prefix === '' ? 'keys' : 'keys with this prefix';
+  const rows = keys.map(({ key, type, ttlMs }) => [keyButton(key), type, presentTtl(ttlMs)]);
   const isAll = from === 0 && next === 0;
   const none = isAll ? `There are no ${begin}.` : `No more ${begin} so far.`;
   const shown =
     rows.length === 0
       ? element('p', {}, none)
-      : table(begin, ['key', 'type', 'lives'], rows, ['key', 'type'], { heading: (word) => term(word) });
+      : table(begin, ['key', 'type', 'TTL'], rows, ['key', 'type'], { heading: (word) => term(word) });
   return next === 0 ? [shown] : [shown, moreButton(prefix, next)];
 }
 

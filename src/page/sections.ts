@@ -21,7 +21,7 @@ export const percent = (value: number | null): string => (value === null ? '–'
 
 /** What is wrong, and what to type about it. */
 export function findings(all: readonly Finding[]): readonly Child[] {
-  if (all.length === 0) return [element('p', {}, 'Nothing is wrong.')];
+  if (all.length === 0) return [element('p', {}, 'No problems.')];
   return all.map(({ severity, text, toDo }) =>
     element(
       'article',
@@ -54,19 +54,19 @@ const COLUMNS: readonly Word[] = [
   ...([
     'node',
     'role',
-    'leads',
-    'holds',
+    'primaries',
+    'groups',
     'reads/s',
     'writes/s',
     'p99',
-    'late by',
-    'answers in',
+    'loop lag',
+    'peer RTT',
     'hits',
     'keys',
   ] as const),
-  ...(['memory', 'resident', 'room', 'up for', 'release'] as const),
+  ...(['memory', 'resident', 'free', 'uptime', 'release'] as const),
 ];
-const OF_ECC: readonly Word[] = ['leads', 'holds'];
+const OF_ECC: readonly Word[] = ['primaries', 'groups'];
 
 export function nodes(overview: Pick<Overview, 'nodes' | 'mode' | 'total' | 'now'>): readonly Child[] {
   const columns = COLUMNS.filter((word) => overview.mode === 'ecc' || !OF_ECC.includes(word));
@@ -87,15 +87,15 @@ function cellOf(node: NodeOverview, column: Word): Child {
       return now === undefined ? '–' : perSecond(now.writesPerSecond);
     case 'p99':
       return ms(now?.p99Ms);
-    case 'late by':
+    case 'loop lag':
       return ms(now?.lateMs);
-    case 'answers in':
+    case 'peer RTT':
       return node.answerMs === 0 ? '–' : ms(node.answerMs);
     case 'hits':
       return percent(now?.hitRate ?? null);
-    case 'leads':
+    case 'primaries':
       return node.leads;
-    case 'holds':
+    case 'groups':
       return node.holds;
     case 'keys':
       return node.keys.toLocaleString('en-US');
@@ -103,9 +103,9 @@ function cellOf(node: NodeOverview, column: Word): Child {
       return memory(node);
     case 'resident':
       return presentResident(node.residentBytes);
-    case 'room':
-      return roomIn(node);
-    case 'up for':
+    case 'free':
+      return freeShare(node);
+    case 'uptime':
       return presentTime(node.uptimeMs);
     case 'release':
       return node.version;
@@ -134,8 +134,8 @@ function totalOf({ nodes: all, now, total }: Pick<Overview, 'nodes' | 'total' | 
       return memoryInWords(total);
     case 'resident':
       return presentResident(total.residentBytes);
-    case 'room':
-      return roomIn(total);
+    case 'free':
+      return freeShare(total);
     default:
       return '';
   }
@@ -143,9 +143,9 @@ function totalOf({ nodes: all, now, total }: Pick<Overview, 'nodes' | 'total' | 
 
 function roleOf({ up, role, notServing, isShortOfNodes }: NodeOverview): Child {
   if (!up) return element('strong', { class: 'bad' }, 'down');
-  if (isShortOfNodes) return element('strong', { class: 'bad' }, 'waits for others');
+  if (isShortOfNodes) return element('strong', { class: 'bad' }, 'waiting for peers');
   // Why stands above, once for all whom it keeps.
-  return notServing === '' ? role : element('strong', { class: 'bad', title: notServing }, 'does not serve');
+  return notServing === '' ? role : element('strong', { class: 'bad', title: notServing }, 'not serving');
 }
 
 type Memory = Pick<Total, 'bytes' | 'capBytes' | 'freeBytes'>;
@@ -155,7 +155,7 @@ function memoryInWords({ bytes, capBytes }: Memory): string {
   return capBytes === 0 ? presentBytes(bytes) : `${presentBytes(bytes)} of ${presentBytes(capBytes)}`;
 }
 
-const roomIn = ({ capBytes, freeBytes }: Memory): string => percent(capBytes === 0 ? null : freeBytes / capBytes);
+const freeShare = ({ capBytes, freeBytes }: Memory): string => percent(capBytes === 0 ? null : freeBytes / capBytes);
 
 /** A bar of its classes, and the sum in words. */
 function memory(node: NodeOverview): HTMLElement {
@@ -187,14 +187,16 @@ export function groups({ groups: all, nodes: members }: HeldGroups): readonly Ch
   const names = members.map(({ nodeId }) => nodeId);
   const rows = all.map((group) => [String(group.id), ...names.map((name) => partIn(group, name))]);
   const meaning =
-    'Each row is a group of nodes that keep a part of the keys together. "Data 0" holds the first part of it and takes the requests for it, unless another node "leads 0" in its place; "parity" is there to compute what is missing.';
+    'Each row is a group: the nodes that store one share of the keys. "data 0" holds the data shards of ' +
+    'partition 0 and is its primary, unless another node is marked "primary of 0"; "parity" holds the shards ' +
+    'from which missing data is rebuilt.';
   return [
     element('p', { class: 'soft' }, meaning),
-    table('Who leads and holds what', ['group', ...names], rows, names, EXPLAINED),
+    table('Shard placement', ['group', ...names], rows, names, EXPLAINED),
   ];
 }
 
-const STATES: Readonly<Record<string, string>> = { joining: 'refills', out: 'has nothing yet' };
+const STATES: Readonly<Record<string, string>> = { joining: 'resyncing', out: 'out of sync' };
 
 function partIn({ positions }: GroupOverview, nodeId: string): Child {
   const led = positions.flatMap(({ primary }, position) => (primary === nodeId ? position : []));
@@ -202,23 +204,21 @@ function partIn({ positions }: GroupOverview, nodeId: string): Child {
   const own = positions[place];
   const holds = own === undefined ? '' : (STATES[own.state] ?? (own.role === 'parity' ? 'parity' : `data ${place}`));
   const inPlace = led.filter((position) => position !== place);
-  const leads = inPlace.length === 0 ? '' : `leads ${inPlace.join(', ')}`;
+  const leads = inPlace.length === 0 ? '' : `primary of ${inPlace.join(', ')}`;
   return [holds, leads].filter((part) => part !== '').join('; ') || '–';
 }
 
 export function busiest({ busiest: all }: Pick<Overview, 'busiest'>): readonly Child[] {
-  if (all.length === 0) return [element('p', {}, 'No key stands out, or none that you may read.')];
+  if (all.length === 0) return [element('p', {}, 'No hot keys among those that you may read.')];
   const rows = all.map(({ key, perSecond: rate, share }) => [key, perSecond(rate), percent(share)]);
-  return [
-    table('Keys with the most requests', ['key', 'requests a second', 'of all requests'], rows, ['key'], EXPLAINED),
-  ];
+  return [table('Keys with the most requests', ['key', 'ops/s', 'share'], rows, ['key'], EXPLAINED)];
 }
 
 export function largest({ largest: all }: Pick<Overview, 'largest'>): readonly Child[] {
-  if (all.length === 0) return [element('p', {}, 'None found yet, or none whose keys you may read.')];
+  if (all.length === 0) return [element('p', {}, 'None found yet among the keys that you may read.')];
   return [
     table(
-      'Largest values',
+      'Largest keys',
       ['key', 'size'],
       all.map(({ key, bytes }) => [key, presentBytes(bytes)]),
       ['key'],
@@ -236,12 +236,12 @@ export function slow({ slow: all }: Pick<Overview, 'slow'>): readonly Child[] {
     nodeId,
     code,
   ]);
-  const head = ['at', 'took', 'request', 'key', 'came to', 'ended'];
-  return [table('Requests that took long', head, rows, head.slice(2), EXPLAINED)];
+  const head = ['time', 'duration', 'request', 'key', 'entry node', 'result'];
+  return [table('Slow requests', head, rows, head.slice(2), EXPLAINED)];
 }
 
 export function events({ events: all }: Pick<Overview, 'events'>): readonly Child[] {
-  if (all.length === 0) return [element('p', {}, 'Nothing since the nodes were started.')];
+  if (all.length === 0) return [element('p', {}, 'No events since the nodes started.')];
   return [
     element(
       'ul',
@@ -258,7 +258,7 @@ function when(atMs: number): string {
 }
 
 export function clients({ clients: all }: Pick<Overview, 'clients'>): readonly Child[] {
-  if (all.length === 0) return [element('p', {}, 'Nobody is connected.')];
+  if (all.length === 0) return [element('p', {}, 'No clients are connected.')];
   const rows = all.map(({ from, connections, listening, protocol, user, nodes: names }) => [
     from,
     connections,
@@ -267,7 +267,7 @@ export function clients({ clients: all }: Pick<Overview, 'clients'>): readonly C
     user === '' ? '–' : user,
     names.join(', '),
   ]);
-  const head = ['from', 'connections', 'listening', 'by', 'user', 'to'];
+  const head = ['address', 'connections', 'subscribers', 'protocol', 'user', 'nodes'];
   return [table('Clients', head, rows, head.slice(3), EXPLAINED)];
 }
 
@@ -276,5 +276,5 @@ export function code({ groups: [first] }: Pick<Overview, 'groups'>): string {
   if (first === undefined) return '';
   const m = first.positions.filter(({ role }) => role === 'parity').length;
   const k = first.positions.length - m;
-  return `RS(${k},${m}): of ${k + m} nodes that keep something together, any ${m} may fail.`;
+  return `RS(${k},${m}): any ${m} of the ${k + m} nodes of a group may fail.`;
 }

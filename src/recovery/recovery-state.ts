@@ -78,7 +78,7 @@ export function recoveryState(
   goals: ReadonlyMap<string, EntryGoal>,
 ): readonly RecoveringNode[] {
   const { nodes, map } = cluster;
-  const removed = removedHolders(cluster).map((nodeId) => nodeAt(nodeId, 'removed', shardCountsOf(map, nodeId).length));
+  const removed = removedHolders(cluster).map((nodeId) => nodeAt(nodeId, 'removed', positionsOf(map, nodeId).length));
   const known = nodes.map((node) =>
     map === undefined
       ? inRaftMode(node, goals.get(node.nodeId), snapshotTo(nodes, node.nodeId))
@@ -116,7 +116,7 @@ function snapshotTo(nodes: readonly RecoveryReport[], nodeId: string): Recoverin
 
 function inEccMode(node: RecoveryReport, cluster: RecoveringCluster, map: MapReport): RecoveringNode {
   const { nodeId, up, notServing } = node;
-  const places = shardCountsOf(map, nodeId);
+  const places = positionsOf(map, nodeId);
   if (!up) return nodeAt(nodeId, 'down', places.length);
   const bytes = bytesOf(cluster, nodeId);
   const own = places.filter(({ incarnation }) => incarnation === node.ecc?.incarnation);
@@ -153,7 +153,7 @@ interface GroupPosition extends PositionReport {
   readonly group: number;
 }
 
-function shardCountsOf(map: MapReport | undefined, nodeId: string): readonly GroupPosition[] {
+function positionsOf(map: MapReport | undefined, nodeId: string): readonly GroupPosition[] {
   return (map?.groups ?? []).flatMap(({ id: group, positions }) =>
     positions.filter(({ holder }) => holder === nodeId).map((position) => ({ ...position, group })),
   );

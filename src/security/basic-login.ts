@@ -21,7 +21,7 @@ export function authContextWith(
   if (named !== undefined) return authContext.logIn(named.name, named.password).then(() => authContext);
   // While nobody is asked who he is, what he says does not matter.
   if (access.isOpen) return authContext;
-  throw new DcacheError('NOT_AUTHENTICATED', 'the header authorization is not Basic, with user:password in base64');
+  throw new DcacheError('NOT_AUTHENTICATED', 'the authorization header is not Basic, with user:password in base64');
 }
 
 /** Undefined for another scheme. */

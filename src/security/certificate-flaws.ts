@@ -1,10 +1,10 @@
 /** Why a certificate is refused, in words that go on after "the certificate of n2". */
 import { X509Certificate } from 'node:crypto';
 
-const UNKNOWN_AUTHORITY = 'is signed by an authority that is not trusted here';
+const UNKNOWN_AUTHORITY = 'is signed by an untrusted CA';
 const ENDED = 'has expired';
-const NOT_BEGUN = 'is not valid yet; look at the clocks';
-const WRONG_PURPOSE = 'is for another purpose: nodes need one for servers and for clients';
+const NOT_BEGUN = 'is not valid yet; check the clocks';
+const WRONG_PURPOSE = 'has the wrong key usage: node certificates need both server and client authentication';
 
 /** By the names that OpenSSL has for it. */
 const WORDS: Readonly<Record<string, string>> = {

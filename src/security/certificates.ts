@@ -70,7 +70,7 @@ export class Certificates {
     try {
       bytes = readCertificates(this.files);
     } catch (error) {
-      this.logger.warn(errorFields(error), 'changed certificates cannot be used; the earlier ones still are');
+      this.logger.warn(errorFields(error), 'the changed certificates are invalid; keeping the previous ones');
       return;
     }
     const isSame = bytes.cert.equals(this.bytes.cert) && sameBytes(bytes.ca, this.bytes.ca);
@@ -79,7 +79,7 @@ export class Certificates {
     this.endsAtMs = endOf(bytes);
     this.logger.info(
       { cert: this.files.cert, daysLeft: Math.floor(this.daysLeft(Date.now())) },
-      'certificates changed',
+      'certificates reloaded',
     );
     for (const listener of this.listeners) listener();
   }
@@ -95,7 +95,7 @@ export function readCertificates({ cert, key, ca }: CertificateFiles): Certifica
     privateKey = createPrivateKey(bytes.key);
   } catch (error) {
     const isLocked = /passphrase|password|ENCRYPTED/i.test(`${String(error)} ${bytes.key.toString('latin1')}`);
-    const reason = isLocked ? 'is protected by a password; write it without one' : 'is no private key in PEM form';
+    const reason = isLocked ? 'is encrypted; save it without a passphrase' : 'is not a private key in PEM format';
     throw new DcacheError('CONFIG_INVALID', `${key} ${reason}`, { cause: error });
   }
   if (own?.checkPrivateKey(privateKey) !== true) {
@@ -109,7 +109,7 @@ function read(path: string): Buffer {
     return readFileSync(path);
   } catch (error) {
     const reason = reasonOf(error);
-    throw new DcacheError('CONFIG_INVALID', `a file for TLS cannot be read: ${reason}`, { cause: error });
+    throw new DcacheError('CONFIG_INVALID', `a TLS file cannot be read: ${reason}`, { cause: error });
   }
 }
 
@@ -118,7 +118,7 @@ const PEM = /-----BEGIN CERTIFICATE-----[\s\S]+?-----END CERTIFICATE-----/g;
 /** @param path for the message of CONFIG_INVALID, which it throws */
 export function certificatesIn(bytes: Buffer, path: string): readonly X509Certificate[] {
   const parts = bytes.toString('latin1').match(PEM) ?? [];
-  if (parts.length === 0) throw new DcacheError('CONFIG_INVALID', `${path} has no certificate in PEM form`);
+  if (parts.length === 0) throw new DcacheError('CONFIG_INVALID', `${path} has no certificate in PEM format`);
   try {
     return parts.map((part) => new X509Certificate(part));
   } catch (error) {

@@ -33,11 +33,11 @@ export function clientDialer({ tls, user, password }: ClientCredentials): Dialer
     if (user === undefined) return safe;
     throw new DcacheError(
       'CONFIG_INVALID',
-      `the user "${user}" has no password here: give both, or a certificate with his name`,
+      `the user "${user}" has no password: give both, or a certificate with that name`,
     );
   }
   const name = user ?? 'default';
-  if (name.includes(':')) throw new DcacheError('CONFIG_INVALID', `the user "${name}" has a colon in it`);
+  if (name.includes(':')) throw new DcacheError('CONFIG_INVALID', `the user name "${name}" contains a colon`);
   const word = Buffer.from(`${name}:${password}`).toString('base64');
   return {
     connect: (options) => safe.connect(options),
@@ -55,7 +55,7 @@ function tlsOptions({ ca, cert, key, serverName, clusterSecret }: TlsOptions): (
     return () => options;
   }
   if ((cert === undefined) !== (key === undefined)) {
-    throw new DcacheError('CONFIG_INVALID', 'a certificate and its key belong together: give both');
+    throw new DcacheError('CONFIG_INVALID', 'a certificate and its key are required together');
   }
   const options = pemOf({ ca, cert, key, serverName });
   return () => options;

@@ -28,8 +28,8 @@ export function readClusterSecret(path: string): Buffer {
 /** Throws CONFIG_INVALID for a secret that could be guessed. @param source named in the message */
 export function keyOfSecret(text: string, source: string): Buffer {
   if (text.length < MIN_CHARACTERS) {
-    const way = 'openssl rand -hex 32 makes one';
-    throw new DcacheError('CONFIG_INVALID', `${source} must have ${MIN_CHARACTERS} characters at least: ${way}`);
+    const way = 'openssl rand -hex 32 generates one';
+    throw new DcacheError('CONFIG_INVALID', `${source} must have at least ${MIN_CHARACTERS} characters: ${way}`);
   }
   return Buffer.from(hkdfSync('sha256', text, '', 'dcache between nodes', KEY_BYTES));
 }

@@ -68,7 +68,7 @@ export class TlsDialer implements Dialer {
         const why = whyNotTrusted(error);
         reject(why === undefined ? error : new Error(`its certificate ${why}`, { cause: error }));
       });
-      secured.once('close', () => reject(new Error(`${place} has ended the connection before it was safe`)));
+      secured.once('close', () => reject(new Error(`${place} closed the connection during the TLS handshake`)));
     });
   }
 

@@ -85,7 +85,7 @@ export class PasswordLogins implements Logins {
   private async compare(user: User | undefined, password: string, who: string): Promise<string | undefined> {
     // Also those that pause first.
     if (this.inProgress.size >= MAX_WAITING) {
-      throw new DcacheError('OVERLOADED', 'too many passwords are being checked; come again a little later');
+      throw new DcacheError('OVERLOADED', 'too many password checks are in progress; retry shortly');
     }
     await this.deps.pause(this.pauseOf(who));
     if (this.running >= MAX_CHECKS) await new Promise<void>((resolve) => this.waiting.push(resolve));
@@ -122,7 +122,7 @@ export class PasswordLogins implements Logins {
     onFailed();
     const [from = '', user = ''] = who.split(' ');
     // The first, then every power of two: a program with an old password tries for ever.
-    if (Number.isInteger(Math.log2(times))) logger.warn({ from, user, times }, 'a wrong password');
+    if (Number.isInteger(Math.log2(times))) logger.warn({ from, user, times }, 'authentication failed: wrong password');
   }
 }
 

@@ -171,8 +171,10 @@ function hasNodeUnit({ subject }: PeerCertificate): boolean {
 function checkUnit(files: CertificateFiles): void {
   const [own] = certificatesIn(readCertificates(files).cert, files.cert);
   if (own !== undefined && hasNodeUnit(own.toLegacyObject())) return;
-  const way = `give it the organizational unit ${NODE_UNIT}, as \`dcache tls init\` does, or nodes --node-tls-ca or --cluster-secret-file`;
-  throw new DcacheError('CONFIG_INVALID', `${files.cert} is no certificate of a node: ${way}`);
+  const way =
+    `give it the organizational unit ${NODE_UNIT}, as \`dcache tls init\` does, or start the nodes with ` +
+    '--node-tls-ca or --cluster-secret-file';
+  throw new DcacheError('CONFIG_INVALID', `${files.cert} is not a node certificate: ${way}`);
 }
 
 /** The first shows its certificate; the authorities of all are trusted. */

@@ -94,7 +94,7 @@ export class TlsPortGuard implements PortGuard {
     this.server.on('secureConnection', (socket) => this.onSecure(socket));
     this.server.on('tlsClientError', (error, socket) => {
       const below = socketBelow(socket);
-      this.refuse('handshake', below, `it has ended the handshake (${error.message})`);
+      this.refuse('handshake', below, `it aborted the handshake (${error.message})`);
       // Where a port lets one end speak on when the other has ended, TLS leaves the socket open.
       below.destroy();
     });
@@ -141,9 +141,9 @@ export class TlsPortGuard implements PortGuard {
       const { subject } = socket.getPeerCertificate();
       const error: unknown = socket.authorizationError;
       const why = whyNotTrusted(error) ?? `is not valid (${String(error)})`;
-      this.refuse('certificate', socket, `the certificate of ${[subject.CN].flat()[0] ?? 'somebody'} ${why}`);
+      this.refuse('certificate', socket, `the certificate of ${[subject.CN].flat()[0] ?? 'the peer'} ${why}`);
     } else if (this.options.onlyNodes && identity.node === 'no')
-      this.refuse('not-a-node', socket, 'it has not proven to be a node of this cluster');
+      this.refuse('not-a-node', socket, 'it did not authenticate as a node of this cluster');
     else return this.onConnection(socket, identity);
     socket.destroy();
   }

@@ -206,7 +206,7 @@ export class AuthContext {
     const isFree = access.isOpen || user?.needsNoPassword === true;
     const proof = isFree ? undefined : await access.logins.check(user, name, password, this.options.from);
     if (!isFree && proof === undefined) {
-      throw new DcacheError('NOT_AUTHENTICATED', `the user "${name}" does not exist, or has another password`);
+      throw new DcacheError('NOT_AUTHENTICATED', `the user "${name}" does not exist, or the password is wrong`);
     }
     this.login = { name, proof };
   }
@@ -253,18 +253,20 @@ export class AuthContext {
     if (user !== undefined) return user;
     if (this.access.isOpen) throw new DcacheError('NOT_AUTHENTICATED', NO_USERS_YET);
     const { certificateName } = options.identity;
-    const who = certificateName === undefined ? 'name a user and a password' : `there is no user "${certificateName}"`;
-    throw new DcacheError('NOT_AUTHENTICATED', `this cluster knows its users: ${who}`);
+    const who =
+      certificateName === undefined ? 'give a user name and a password' : `there is no user "${certificateName}"`;
+    throw new DcacheError('NOT_AUTHENTICATED', `this cluster requires authentication: ${who}`);
   }
 }
 
 /** Of a port that others reach in plain text. */
 export const NO_USERS_YET =
-  'this port serves other machines in plain text, so it serves users only, and there are none yet: `dcache user set` makes one, or start the node with --tls-cert or --insecure';
+  'this port accepts plaintext connections from other machines, so it requires authentication, but there ' +
+  'are no users yet: create one with `dcache user set`, or start the node with --tls-cert or --insecure';
 
 /** A node that has started and not caught up yet. */
 export function usersUnknown(): DcacheError {
-  return new DcacheError('NO_LEADER', 'this node does not know yet which users there are; ask again in a moment');
+  return new DcacheError('NO_LEADER', 'this node has not loaded the user list yet; try again in a moment');
 }
 
 /** For what comes from inside of the cluster. */
@@ -285,7 +287,10 @@ function refusalOf(user: User, request: KvRequest): DcacheError | undefined {
     );
   }
   if (request.type !== 'flush' || user.prefixes.length === 0) return undefined;
-  return new DcacheError('NOT_ALLOWED', `the user ${user.name} has some of the keys only, and may not delete all`);
+  return new DcacheError(
+    'NOT_ALLOWED',
+    `the user ${user.name} is restricted to key prefixes, and may not delete all keys`,
+  );
 }
 
 /** Whatever the database: it is no part of the name. */

@@ -14,7 +14,7 @@ import { encodeAny } from '../store/hashes/hash-answers.js';
 import { ALWAYS, type Condition, type KvRequest, type Lifetime } from '../store/requests.js';
 import type { Ask, KvAnswer } from './ask.js';
 
-export const NOT_YET = 'transactions need release 0.2.0 on all nodes: dcache cluster status names those that are older';
+export const NOT_YET = 'transactions need release 0.2.0 on all nodes: dcache cluster status lists the older nodes';
 
 type AnswerOf<Type extends KvAnswer['type']> = Extract<KvAnswer, { type: Type }>;
 type RequestOf<Type extends KvRequest['type']> = Extract<KvRequest, { type: Type }>;
@@ -155,5 +155,5 @@ async function untilDone(attempt: () => Promise<KvAnswer | undefined>): Promise<
     const answer = await attempt();
     if (answer !== undefined) return answer;
   } while (performance.now() < deadlineMs);
-  throw new DcacheError('OVERLOADED', 'others write this key all the time; nothing is done, try again');
+  throw new DcacheError('OVERLOADED', 'the key keeps being modified concurrently; nothing was changed, try again');
 }

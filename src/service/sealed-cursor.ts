@@ -26,7 +26,7 @@ export function openCursor(cursor: Uint8Array, clusterId: string, prefix: Uint8A
   if (cursor[0] !== FORMAT || inner.length === 0 || mark.some((byte, i) => cursor[MARK_AT + i] !== byte)) {
     throw new DcacheError(
       'INVALID_ARGUMENT',
-      'the cursor is not one of a scan of this prefix in this cluster; begin again with an empty one',
+      'the cursor does not belong to a scan of this prefix in this cluster; restart the scan with an empty cursor',
     );
   }
   return inner;

@@ -56,6 +56,7 @@ export function changesTooFast(key: Uint8Array): DcacheError {
   const name = Buffer.from(nameOf(key)).toString().slice(0, 200);
   return new DcacheError(
     'OVERLOADED',
-    `${name} is too large to be read at once, and changes while it is read; ask for less, or when nobody writes to it`,
+    `${name} is too large to read atomically, and keeps changing while it is read; request less, or retry ` +
+      'when it is not being written',
   );
 }

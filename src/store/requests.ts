@@ -482,7 +482,7 @@ export function checkValueBytes(bytes: number): void {
 /** Throws INVALID_ARGUMENT. @param what names the number */
 export function checkWhole(what: string, value: number, low: number, high: number): void {
   if (Number.isSafeInteger(value) && value >= low && value <= high) return;
-  throw invalid(`${what} is ${value}; it must be a whole number from ${low} to ${high}`);
+  throw invalid(`${what} is ${value}; it must be an integer from ${low} to ${high}`);
 }
 
 /** What keys, values and numbers must keep to, whichever command they belong to (commands/). */
@@ -509,15 +509,15 @@ export function wrongTypeError(held: Collection | undefined): DcacheError {
 }
 
 const TOLD: Readonly<Record<Collection, string>> = {
-  hash: 'a hash, and not a string: Redis clients read and change it, by HGET, HSET and the like',
-  set: 'a set: Redis clients read and change it, by SMEMBERS, SADD and the like',
-  zset: 'a sorted set: Redis clients read and change it, by ZRANGE, ZADD and the like',
-  list: 'a list: Redis clients read and change it, by LRANGE, LPUSH and the like',
-  stream: 'a stream: Redis clients read and change it, by XRANGE, XADD and the like',
+  hash: 'a hash, not a string: use a Redis client, with commands such as HGET and HSET',
+  set: 'a set: use a Redis client, with commands such as SMEMBERS and SADD',
+  zset: 'a sorted set: use a Redis client, with commands such as ZRANGE and ZADD',
+  list: 'a list: use a Redis client, with commands such as LRANGE and LPUSH',
+  stream: 'a stream: use a Redis client, with commands such as XRANGE and XADD',
 };
 
 /** @param held undefined: a string */
 export function wrongType(held: Collection | undefined): Rejection {
-  const encodedReply = `the key holds ${held === undefined ? 'a string, and not a hash' : TOLD[held]}`;
-  return rejected('WRONG_TYPE', encodedReply);
+  const message = `the key holds ${held === undefined ? 'a string, not a hash' : TOLD[held]}`;
+  return rejected('WRONG_TYPE', message);
 }

@@ -23,7 +23,7 @@ export function isLongScript(request: KvRequest): boolean {
 
 /** Of a node that was put together without them. */
 export function noScripts(): DcacheError {
-  return new DcacheError('INVALID_ARGUMENT', 'this node runs no scripts');
+  return new DcacheError('INVALID_ARGUMENT', 'this node cannot run scripts');
 }
 
 export interface ScriptAnswer {
@@ -44,7 +44,7 @@ export class KeyNeeded extends Error {
   readonly part: KeyRequest;
 
   constructor(key: Uint8Array, part: KeyRequest = { type: 'inspect', key }) {
-    super('a script needs a key that is not at hand');
+    super('a script needs a key that is not available locally');
     this.key = key;
     this.part = part;
   }

@@ -329,7 +329,8 @@ const DICTIONARY_GONE: Rejection = {
   type: 'rejected',
   code: 'OVERLOADED',
   message:
-    'the value was compressed in a way that is over, since the leader had fallen behind; nothing is done, send it again',
+    'the value was compressed with an obsolete dictionary, because the leader had fallen behind; nothing was ' +
+    'changed, send it again',
 };
 
 /**

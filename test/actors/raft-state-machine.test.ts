@@ -87,7 +87,7 @@ test.each([
   {
     what: 'a leader that lacks what is committed here',
     message: { type: 'append', prevIndex: 0, prevTerm: 0, entries: [entry(1, 5)], commit: 0 },
-    says: /gone on without entries that were committed/,
+    says: /continued without committed entries,/,
   },
 ] as const)('$what ends the node before it votes again', async ({ message, says }) => {
   await node.lead();

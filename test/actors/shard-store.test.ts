@@ -104,7 +104,7 @@ describe('three nodes', () => {
 });
 
 test.each([
-  ['it reads that it was taken out', true],
+  ['it reads that it was removed', true],
   ['a snapshot skips that', false],
 ])('a node that is taken out of a group can get another place there: %s', async (_, hearsOfLeaving) => {
   // n9 is nobody: it takes the place of n3, at the parity position, and n3 that of n2.

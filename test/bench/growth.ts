@@ -76,7 +76,7 @@ async function underLoad(
       flags.rate === undefined
         ? Math.round(PART_OF_CAPACITY * (await load.capacity(CLIENTS, CAPACITY_MS)))
         : numberOf('rate', flags.rate);
-    say(`${rate} requests a second from now on`);
+    say(`${rate} ops/s from now on`);
     load.start(rate, 'before');
     await pause(QUIET_MS);
     say(`${ADDED} nodes are added`);
@@ -111,7 +111,7 @@ if (flags.capacity) {
   const { rate, phases, growth } = await underLoad(shape);
   if (flags.json) process.stdout.write(`${JSON.stringify({ machine, rate, phases, growth }, null, 2)}\n`);
   else {
-    process.stdout.write(`\n${rate} requests a second, half of them sets\n\n${phasesTable(phases)}\n\n`);
+    process.stdout.write(`\n${rate} ops/s, half of them sets\n\n${phasesTable(phases)}\n\n`);
     process.stdout.write(
       `${growth.moves} places moved in ${growth.movingSeconds.toFixed(1)} s\n\n${nodesTable(growth.report)}\n`,
     );

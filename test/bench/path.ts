@@ -49,7 +49,7 @@ function readFlags(): Flags {
   });
   const rounds = Number(flags.rounds);
   if (!(Number.isInteger(rounds) && rounds > 0)) {
-    throw new RangeError(`--rounds is "${flags.rounds}"; it must be a whole number from 1`);
+    throw new RangeError(`--rounds is "${flags.rounds}"; it must be an integer from 1`);
   }
   return {
     plan: { rounds, lapMs: flags.quick ? 500 : 2_000, connections: 50, keys: 10_000, valueBytes: 100 },

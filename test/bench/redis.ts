@@ -43,7 +43,7 @@ function readFlags() {
   const countOf = (flag: 'rounds' | 'connections' | 'keys'): number => {
     const count = Number(flags[flag]);
     if (Number.isInteger(count) && count > 0) return count;
-    throw new RangeError(`--${flag} is "${flags[flag]}"; it must be a whole number from 1`);
+    throw new RangeError(`--${flag} is "${flags[flag]}"; it must be an integer from 1`);
   };
   const seconds = Number(flags.seconds ?? (flags.quick ? 0.5 : 2));
   if (!(seconds > 0 && seconds <= 3600)) throw new RangeError('--seconds must be above 0 and at most 3600');

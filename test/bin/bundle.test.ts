@@ -59,7 +59,7 @@ describe('bundle/', () => {
       [...watched, 'bin/dcache', 'kv', 'get', 'fruit', '--endpoints', '127.0.0.1:1'],
       { cwd: ROOT, encoding: 'utf8', env: { ...process.env, NODE_ENV: 'test' } },
     );
-    expect(stderr).toContain('nobody answers at 127.0.0.1:1');
+    expect(stderr).toContain('no node is reachable at 127.0.0.1:1');
     const loaded = JSON.parse(stdout) as string[];
     expect(loaded.filter((file) => file.includes('/node_modules/typescript/'))).toEqual([]);
   });

@@ -69,11 +69,7 @@ describe('the checker for people', () => {
     ['no file', () => [], 'one history file is needed'],
     ['a missing file', () => [join(folder, 'none.jsonl')], 'cannot read'],
     ['an unknown flag', () => ['--color'], "Unknown option '--color'"],
-    [
-      'steps that are no number',
-      () => ['x', '--max-steps', 'many'],
-      '--max-steps is a whole number from 1, not "many"',
-    ],
+    ['steps that are no number', () => ['x', '--max-steps', 'many'], '--max-steps is an integer from 1, not "many"'],
     ['a malformed line', () => [fileOf('bad.jsonl', `${correct()}{"type":`)], 'expected one JSON object'],
     ['a text that is no history', () => [fileOf('bad.txt', 'hello')], 'line 1: expected lines such as'],
     [

@@ -50,7 +50,7 @@ function parse(args: readonly string[]): Arguments {
   if (file === undefined || rest.length > 0) throw new UsageError(`one history file is needed\n${USAGE}`);
   const maxStepsPerKey = Number(values['max-steps'] ?? DEFAULT_MAX_STEPS_PER_KEY);
   if (!Number.isSafeInteger(maxStepsPerKey) || maxStepsPerKey < 1) {
-    throw new UsageError(`--max-steps is a whole number from 1, not "${values['max-steps']}"`);
+    throw new UsageError(`--max-steps is an integer from 1, not "${values['max-steps']}"`);
   }
   return { file, html: values.html, maxStepsPerKey };
 }

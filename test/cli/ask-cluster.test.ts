@@ -35,8 +35,8 @@ test('a change is not asked of the next node when it may be done already, and it
 });
 
 test.each([
-  [['127.0.0.1:7401'], '. Port 7401 is for HTTP; commands take 7101'],
-  [['10.0.0.1:7503'], '. Port 7503 is for Redis clients; commands take 7103'],
+  [['127.0.0.1:7401'], '. Port 7401 is for HTTP; dcache commands use port 7101'],
+  [['10.0.0.1:7503'], '. Port 7503 is for Redis clients; dcache commands use port 7103'],
   [['127.0.0.1:7101', 'n1:80'], ''],
 ])('of %j is told: "%s"', (addresses, hint) => {
   expect(portHint(addresses)).toBe(hint);

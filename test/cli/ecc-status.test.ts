@@ -1,6 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import type { ClusterReport, NodeReport } from '../../src/reports/cluster-report.js';
 import { faultToleranceOf, reportsLoss } from '../../src/reports/status/cluster-state.js';
+import { healthOf } from '../../src/reports/status/health.js';
 import { mapTable } from '../../src/cli/tables/map-table.js';
 import { statusTable } from '../../src/cli/tables/status-table.js';
 import { summary } from '../../src/reports/status/sentences.js';
@@ -135,7 +136,7 @@ describe('cluster status', () => {
     const small = node(3, { ecc: { ...ecc, refillPauseMs: 8_000 } });
     const [, line] = statusTable(report([node(1), node(2), small])).split('\n\n');
     expect(line).toBe(
-      'n3 cannot hold its part under its --max-memory: start it with more, or delete values; it tries again in 8 s',
+      'n3 cannot fit its share of the data under its --max-memory: restart it with a higher limit, or delete keys; the resync is retried in 8 s',
     );
   });
 
@@ -153,9 +154,11 @@ describe('cluster status', () => {
         clusterVersion,
       }).split('\n\n')[1];
     expect(told(2, 2)).toBe(
-      'if n3 stays away, a place of n3 waits: no other node has room for it under its --max-memory',
+      'if n3 stays down, a shard position of n3 is unassigned: no other node has free memory for it under its --max-memory',
     );
-    expect(told(0, 2, false)).toBe('3 places of n3 wait: no other node has room for them under its --max-memory');
+    expect(told(0, 2, false)).toBe(
+      '3 shard positions of n3 are unassigned: no other node has free memory for them under its --max-memory',
+    );
     expect(told(3, 2)).toMatch(/^cluster /);
     expect(told(0, 1)).toMatch(/^cluster /);
   });
@@ -186,7 +189,7 @@ describe('cluster status', () => {
       },
     });
     const [, line] = statusTable(report([feeder, node(2), node(3)])).split('\n\n');
-    expect(line).toBe('n3 refills: 50%, 4.0 KiB of 8.0 KiB (1.0 KiB of it kept), 2.0 KiB a second, 2 s left');
+    expect(line).toBe('n3 is resyncing: 50%, 4.0 KiB of 8.0 KiB (1.0 KiB of it kept), 2.0 KiB/s, 2 s left');
   });
 
   test('has dashes for a node that is down', () => {
@@ -195,16 +198,20 @@ describe('cluster status', () => {
   });
 });
 
-test.each<[string, ClusterReport]>([
-  ['serving; 1 more node may fail', report([node(1), node(2), node(3)])],
-  ['serving; 1 more node may fail, but no whole zone', inZones('a', 'a', 'b')],
-  ['serving; 1 more node may fail', inZones('a', 'b', 'c')],
-  ['serving; 1 more node may fail', inZones('a', 'a', '')],
-  ['serving; taking over from n2; no further node may fail', report([node(1), down(2), node(3)])],
-  ['not serving; 1 of 3 nodes up, 2 needed', report([node(1), down(2), down(3)])],
-  ['setting up the cluster (2 of 3 nodes here)', report([node(1), node(2), down(3)], reportMap(EMPTY_MAP, 3))],
-])('the sentence "%s"', (sentence, state) => {
-  expect(summary(state)).toBe(`cluster 01234567, ecc mode, RS(2,1): ${sentence}`);
+test.each<[string, string, ClusterReport]>([
+  ['HEALTHY', 'serving; 1 more node may fail', report([node(1), node(2), node(3)])],
+  ['HEALTHY', 'serving; 1 more node may fail, but no whole zone', inZones('a', 'a', 'b')],
+  ['HEALTHY', 'serving; 1 more node may fail', inZones('a', 'b', 'c')],
+  ['HEALTHY', 'serving; 1 more node may fail', inZones('a', 'a', '')],
+  ['DEGRADED', 'serving; failing over from n2; no further node may fail', report([node(1), down(2), node(3)])],
+  ['UNAVAILABLE', 'not serving; 1 of 3 nodes up, 2 needed', report([node(1), down(2), down(3)])],
+  [
+    'UNAVAILABLE',
+    'initializing the cluster (2 of 3 nodes present)',
+    report([node(1), node(2), down(3)], reportMap(EMPTY_MAP, 3)),
+  ],
+])('the summary is %s: "%s"', (health, sentence, state) => {
+  expect(summary(state)).toBe(`${health}: cluster 01234567, ecc mode, RS(2,1): ${sentence}`);
 });
 
 describe('cluster map', () => {
@@ -221,7 +228,7 @@ describe('cluster map', () => {
 
   test('is not there in raft mode, nor before the groups are created', () => {
     const raft = { ...report([node(1)]), mode: 'raft', map: undefined };
-    expect(mapTable(raft)).toMatch(/^raft mode has no map: every node holds every value/);
+    expect(mapTable(raft)).toMatch(/^raft mode has no cluster map: every node holds every value/);
     expect(mapTable(report([node(1)], reportMap(EMPTY_MAP, 3)))).toMatch(/^the groups have not been created yet/);
   });
 });
@@ -238,6 +245,11 @@ describe('a report tells of loss', () => {
     });
     return reportsLoss({ ...report(nodes), map });
   };
+
+  test('a declared loss keeps a fully redundant cluster DEGRADED until it is acknowledged', () => {
+    const health = (loss: string): string => healthOf(report([node(1), node(2), node(3)], declared(loss)));
+    expect(['declared', 'none', 'began-empty'].map(health)).toEqual(['DEGRADED', 'HEALTHY', 'HEALTHY']);
+  });
 
   test('while a group waits for a decision, and until a declared loss is acknowledged; not after a cold start', () => {
     expect([of(declared('none')), of(declared('none'), [2])]).toEqual([false, true]);

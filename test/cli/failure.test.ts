@@ -36,7 +36,7 @@ test('a definite no is no error', () => {
 test('a defect is called one, and its stack is shown only with --debug', () => {
   const defect = new TypeError('x is not a function');
   expect(report(defect)).toBe(70);
-  expect(stderr).toBe('error: x is not a function\nThis is a defect of dcache. --debug shows where it happened.\n');
+  expect(stderr).toBe('error: x is not a function\nThis is a bug in dcache. --debug shows the stack trace.\n');
   stderr = '';
   report(defect, '--debug');
   expect(stderr).toContain('    at ');

@@ -149,7 +149,7 @@ test('a key that holds its value is taken apart', async () => {
   expect(await dcache(['kv', 'set', 'fruit=cherry pie'])).toMatchObject({
     exitCode: 2,
     err: expect.stringMatching(
-      /^error: no value: key and value stand apart: \S+dcache kv set fruit 'cherry pie'\n$/,
+      /^error: no value: key and value are separate arguments: \S+dcache kv set fruit 'cherry pie'\n$/,
     ) as string,
   });
   expect((await dcache(['kv', 'set', 'a=b'], 'piped')).out).toBe('OK\n');
@@ -171,13 +171,13 @@ test('several files are loaded one after the other, if all are there', async () 
   writeFileSync(nuts, 'nut: almond\n');
   expect(await dcache(['kv', 'load', fruit, nuts])).toMatchObject({
     out: expect.stringMatching(/^2 keys set/) as string,
-    err: `${fruit}: 1 value has taken the place of one above, under the same key\n`,
+    err: `${fruit}: 1 value has replaced an earlier value of the same key\n`,
   });
   expect((await dcache(['kv', 'mget', 'fruit', 'nut'])).out).toBe('fruit\tcherry\nnut\talmond\n');
   writeFileSync(nuts, 'nut: hazel\n');
   const absent = join(cluster.folder, 'absent.csv');
   expect((await dcache(['kv', 'load', nuts, absent])).err).toMatch(/absent\.csv cannot be read/);
-  expect((await dcache(['kv', 'load', fruit, 'redis://127.0.0.1:1'])).err).toContain('is loaded by itself');
+  expect((await dcache(['kv', 'load', fruit, 'redis://127.0.0.1:1'])).err).toContain('must be the only source;');
   expect((await dcache(['kv', 'get', 'nut'])).out).toBe('almond');
 });
 
@@ -222,10 +222,10 @@ test('keys are cleared by prefix, or all, where somebody says so', async () => {
   await dcache(['kv', 'mset', 'c:1=a', 'c:2=b', 'd:1=c']);
   expect(await dcache(['kv', 'clear', 'c:'])).toMatchObject({
     exitCode: 2,
-    err: expect.stringContaining('say with --yes') as string,
+    err: expect.stringContaining('pass --yes') as string,
   });
   expect((await dcache(['kv', 'clear', 'c:', '--yes'])).out).toBe('2 keys deleted\n');
-  expect(await dcache(['kv', 'clear', 'c:', '--yes'])).toMatchObject({ exitCode: 1, err: 'there is no such key\n' });
+  expect(await dcache(['kv', 'clear', 'c:', '--yes'])).toMatchObject({ exitCode: 1, err: 'no keys match\n' });
   expect(await dcache(['kv', 'clear', '', '--yes'])).toMatchObject({ exitCode: 2 });
   expect((await dcache(['kv', 'get', 'd:1'])).out).toBe('c');
 });
@@ -234,7 +234,7 @@ test('what is no number is shown with the line end that hides it', async () => {
   await dcache(['kv', 'set', 'five'], '5\n');
   expect(await dcache(['kv', 'incr', 'five'])).toMatchObject({
     exitCode: 2,
-    err: 'error: the value is "5\\n", not a whole number; nothing was changed\n',
+    err: 'error: the value is "5\\n", not an integer; nothing was changed\n',
   });
 });
 

@@ -34,7 +34,7 @@ test('names the command that was meant', async () => {
     'error: there is no command "dcache kv gte"; did you mean "dcache kv get"?\n',
   );
   await expectFailure(['clutser', 'status'], 2, 'did you mean "dcache cluster status"?');
-  await expectFailure(['kv', 'frobnicate'], 2, /there is: .*kv del, .*kv get, .*kv set/);
+  await expectFailure(['kv', 'frobnicate'], 2, /available: .*kv del, .*kv get, .*kv set/);
 });
 
 test('names the flag or argument that is wrong, and what is allowed', async () => {
@@ -61,14 +61,14 @@ test('takes flags from the environment, and says so when one of them is wrong', 
 test('says which relation a code of ecc mode breaks, and what is only for the other mode', async () => {
   for (const [flags, reason] of [
     ['--mode ecc --k 2 --m 2', 'error: RS(2, 2): k must be a majority of the 4 nodes: choose m below k'],
-    ['--mode raft --k 2 --m 1', 'error: --k is "2"; it must be left out in raft mode: it is for --mode ecc'],
+    ['--mode raft --k 2 --m 1', 'error: --k is "2"; it must be omitted in raft mode: it applies to --mode ecc'],
   ] as const) {
     await expectFailure(['node', 'start', ...flags.split(' ')], 5, reason);
     await expectFailure(['cluster', 'start', ...flags.split(' ')], 5, reason);
   }
   for (const [flags, reason] of [
     ['--k 3 --m 2 --nodes 4', 'needs 5 nodes, there are 4'],
-    ['--k 0 --m 0', 'k must be a whole number from 1'],
+    ['--k 0 --m 0', 'k must be a positive integer'],
     ['--k 3', 'given together with --m'],
     ['--k 3 --m 2 --max-memory 1mb', '15mb at least for RS(3, 2)'],
     ['--lease-ms 700', 'heartbeatTimeoutMs'],
@@ -98,8 +98,8 @@ test('names file, line, field and what is allowed when a configuration file is w
 test('says how many nodes answered when none does', async () => {
   const addresses = (await freePorts(2)).map((port) => `127.0.0.1:${port}`);
   const env = { DCACHE_ENDPOINTS: addresses.join(',') };
-  await expectFailure(['kv', 'get', 'fruit'], 3, `error: none of 2 nodes answers: ${addresses.join(', ')}`, env);
-  await expectFailure(['cluster', 'status'], 3, `nobody answers at ${addresses.join(', ')}`, env);
+  await expectFailure(['kv', 'get', 'fruit'], 3, `error: none of 2 nodes is reachable: ${addresses.join(', ')}`, env);
+  await expectFailure(['cluster', 'status'], 3, `no node is reachable at ${addresses.join(', ')}`, env);
 });
 
 test('shows the stack trace with --debug', async () => {

@@ -67,7 +67,7 @@ test('where no node answers soon, all are asked together, with all the time that
 });
 
 test('what a node answers late instead of a report is told, too', async () => {
-  const refused = new DcacheError('NOT_AUTHENTICATED', 'name a user');
+  const refused = new DcacheError('NOT_AUTHENTICATED', 'give a user');
   const late = new DcacheError('DEADLINE_EXCEEDED', 'too late');
   const source = new ReportSource(['a'], 5_000, (_, timeoutMs) => Promise.reject(timeoutMs > 2_000 ? refused : late));
   await expect(source.fetch()).rejects.toBe(refused);
@@ -75,7 +75,7 @@ test('what a node answers late instead of a report is told, too', async () => {
 
 test('nobody answers: the error names who was asked; another error is passed on', async () => {
   await expect(sourceOf({ a: new DcacheError('UNREACHABLE', 'a') }).source.fetch()).rejects.toThrow(
-    'nobody answers at a; start a cluster',
+    'no node is reachable at a; start a cluster',
   );
   const refused = new DcacheError('WRONG_CLUSTER', 'another one');
   await expect(sourceOf({ a: refused, c: KNOWS }).source.fetch()).rejects.toBe(refused);

@@ -52,15 +52,15 @@ test('what cannot be is refused with the way out, and nothing is written over', 
   });
   expect(await init('--client', 'a b')).toMatchObject({
     exitCode: 2,
-    stderr: expect.stringMatching(/cannot be a client/) as string,
+    stderr: expect.stringMatching(/is not a valid client/) as string,
   });
   // These would be written over the authority or its key, and over the certificate of the node.
   for (const [args, told] of [
-    [['--client', 'ca-key'], /ca-key\.pem is for a key: choose another name/],
-    [['n1-key=10.0.0.1'], /n1-key\.pem is for a key: choose another name/],
-    [['ca'], /ca\.pem is for the authority: choose another name/],
-    [['n1', '--client', 'n1'], /n1 is named twice: each node and client has a name of its own/],
-    [['admin=10.0.0.1'], /admin is named twice: without --client a client gets that name/],
+    [['--client', 'ca-key'], /ca-key\.pem is reserved for a key: choose another name/],
+    [['n1-key=10.0.0.1'], /n1-key\.pem is reserved for a key: choose another name/],
+    [['ca'], /ca\.pem is reserved for the CA: choose another name/],
+    [['n1', '--client', 'n1'], /n1 is named twice: each node and client needs a unique name/],
+    [['admin=10.0.0.1'], /admin is named twice: without --client, the client certificate gets that name/],
   ] as const) {
     expect(await init(...args)).toMatchObject({ exitCode: 2, stderr: expect.stringMatching(told) as string });
   }
@@ -68,7 +68,7 @@ test('what cannot be is refused with the way out, and nothing is written over', 
   expect(await init('n1')).toMatchObject({ exitCode: 0 });
   expect(await init('n1')).toMatchObject({
     exitCode: 2,
-    stderr: expect.stringMatching(/--renew makes a new one/) as string,
+    stderr: expect.stringMatching(/--renew reissues it/) as string,
   });
   expect(await init()).toMatchObject({
     exitCode: 2,
@@ -77,6 +77,6 @@ test('what cannot be is refused with the way out, and nothing is written over', 
   unlinkSync(join(folder, 'tls/ca-key.pem'));
   expect(await init('n2')).toMatchObject({
     exitCode: 2,
-    stderr: expect.stringMatching(/key of the authority is not there/) as string,
+    stderr: expect.stringMatching(/key of the CA is missing:/) as string,
   });
 });

@@ -46,5 +46,5 @@ test('listeners of a client are told, until they are taken away', async () => {
 
 test('another event is refused by its name', () => {
   const client: { on(event: string, listener: () => void): unknown } = new DcacheClient();
-  expect(() => client.on('lost', () => undefined)).toThrow('there is no event "lost"; there is "loss"');
+  expect(() => client.on('lost', () => undefined)).toThrow('there is no event "lost"; the only event is "loss"');
 });

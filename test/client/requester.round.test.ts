@@ -40,5 +40,5 @@ test('of several that lack nodes believes the one that sees the most', () => {
 test('when nobody answers, names all who were asked', () => {
   expect(roundOf('UNREACHABLE').verdict().message).toBe('UNREACHABLE of n1');
   const verdict = roundOf('UNREACHABLE', 'UNREACHABLE').verdict();
-  expect([verdict.code, verdict.message]).toEqual(['UNREACHABLE', 'none of 2 nodes answers: n1:1, n2:1']);
+  expect([verdict.code, verdict.message]).toEqual(['UNREACHABLE', 'none of 2 nodes is reachable: n1:1, n2:1']);
 });

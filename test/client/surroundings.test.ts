@@ -76,7 +76,7 @@ test('what a listener throws reaches the process, the other listeners are told, 
     for (const listener of others) process.on('uncaughtException', listener);
     return Promise.resolve();
   });
-  const error = new Error('the pager does not answer');
+  const error = new Error('the pager is unreachable');
   let told = 0;
   client.on('loss', () => {
     throw error;

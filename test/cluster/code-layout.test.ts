@@ -24,10 +24,10 @@ test('every default can be used', () => {
 });
 
 test.each<[number, number, number, RegExp]>([
-  [0, 0, 5, /k must be a whole number from 1/],
-  [1.5, 0, 5, /k must be a whole number/],
+  [0, 0, 5, /k must be a positive integer/],
+  [1.5, 0, 5, /k must be a positive integer/],
   [25, 0, 63, /k is at most 24/],
-  [3, -1, 5, /m must be a whole number from 0/],
+  [3, -1, 5, /m must be a non-negative integer/],
   [10, 7, 63, /m is at most 6/],
   [2, 2, 5, /k must be a majority of the 4 nodes/],
   [1, 1, 5, /k must be a majority/],

@@ -38,7 +38,7 @@ describe('a cluster is whole', () => {
   });
 
   test.each<[string, ReportedCluster | undefined]>([
-    ['nobody answers', undefined],
+    ['unreachable', undefined],
     ['nobody leads', cluster(MAP, { 1: { role: 'follower' } })],
     ['one is down', cluster(MAP, { 2: { up: false, ecc: undefined } })],
     ['one does not serve', cluster(undefined, { 2: { notServing: 'it starts' } })],
@@ -46,7 +46,7 @@ describe('a cluster is whole', () => {
     ['a process life that the map has is over', cluster(MAP, { 3: { ecc: { incarnation: 7 } } })],
     ['one is out of a group', cluster(applyAll(MAP, [{ type: 'remove', group: 0, epoch: 1, member: life(3) }]))],
     ['the groups have not been created', { ...cluster(MAP), map: { k: 0, m: 0, mapIndex: 3, groups: [] } }],
-    ['a holder was taken out of the cluster', { ...cluster(MAP), nodes: [node(1), node(2)] }],
+    ['a holder was removed of the cluster', { ...cluster(MAP), nodes: [node(1), node(2)] }],
   ])('not while %s', (_, seen) => {
     expect(isFullyRedundant(seen)).toBe(false);
   });

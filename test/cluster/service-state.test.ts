@@ -43,14 +43,14 @@ function sentence({ map = mapWith(), down = [], restarted = [], hasLeader = true
 describe('a cluster of RS(3,2) on five nodes', () => {
   test('that has lost too much says which groups wait for a decision', () => {
     expect(sentence({ restarted: ['n1', 'n2', 'n3'], lostGroups: [0, 4] })).toMatch(
-      /^serving in part; data of groups 0, 4 is lost: .* `dcache cluster recover --accept-data-loss`$/,
+      /^partly serving; data of groups 0, 4 is lost: .* `dcache cluster recover --accept-data-loss`$/,
     );
   });
 
   test('that goes on with what a declared loss has left says so until it is acknowledged', () => {
     const left = mapWith(({ inSync }) => ({ inSync: inSync.slice(0, 2), lossGeneration: 1, loss: 'declared' }));
     expect(sentence({ map: left })).toBe(
-      'serving; no further node may fail; groups 0, 1, 2, 3, 4 lost data that was given up (`dcache cluster recover --acknowledge-loss` hides this note)',
+      'serving; no further node may fail; groups 0, 1, 2, 3, 4 lost data in a declared loss (`dcache cluster recover --acknowledge-loss` hides this note)',
     );
     const anew = mapWith(() => ({ lossGeneration: 1, loss: 'began-empty' }));
     expect(sentence({ map: anew })).toContain('all nodes were stopped, so the cache started empty');
@@ -62,7 +62,7 @@ describe('a cluster of RS(3,2) on five nodes', () => {
   });
 
   test('whose node has just died is taking over from it, and counts it no more', () => {
-    expect(sentence({ down: ['n3'] })).toBe('serving; taking over from n3; 1 more node may fail');
+    expect(sentence({ down: ['n3'] })).toBe('serving; failing over from n3; 1 more node may fail');
   });
 
   test('that has taken a node out goes on with one less to lose', () => {
@@ -91,7 +91,7 @@ describe('a cluster of RS(3,2) on five nodes', () => {
 
   test('does not count a node that has been started anew for the life that is in sync', () => {
     expect(sentence({ restarted: ['n1', 'n2', 'n3'] })).toBe(
-      'not serving; group 0 has 2 of the 3 nodes in sync that it needs',
+      'not serving; group 0 has 2 of the 3 in-sync nodes that it needs',
     );
   });
 
@@ -101,14 +101,14 @@ describe('a cluster of RS(3,2) on five nodes', () => {
 
   test('without groups waits for all nodes', () => {
     expect(sentence({ map: { k: 0, m: 0, groups: [] }, down: ['n4', 'n5'] })).toBe(
-      'setting up the cluster (3 of 5 nodes here)',
+      'initializing the cluster (3 of 5 nodes present)',
     );
   });
 });
 
 test.each([
-  [3, 'setting up the cluster (3 of 5 nodes here; the others are waited for a few seconds)'],
-  [5, 'setting up the cluster (5 of 5 nodes here)'],
+  [3, 'initializing the cluster (3 of 5 nodes present; waiting a few seconds for the others)'],
+  [5, 'initializing the cluster (5 of 5 nodes present)'],
 ])('a cluster of RS(2,1) that is to have five nodes, of which %i are up, says for whom it waits', (up, told) => {
   const attendance = { nodes: 5, up, votersUp: up, votersNeeded: 3, isUp: () => true, lostGroups: [] };
   expect(describeService(serviceState(reportMap(EMPTY_MAP, 7), 3, true, attendance))).toBe(told);

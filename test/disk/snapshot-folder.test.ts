@@ -113,7 +113,7 @@ test('a file cut short is found, and the way out is named', async () => {
   const file = await written();
   await truncate(join(folder, NAME), 1000);
   await expect(readAll(file)).rejects.toMatchObject({ code: 'DATA_CORRUPT' });
-  await expect(readAll(file)).rejects.toThrow(/remove its data folder/);
+  await expect(readAll(file)).rejects.toThrow(/remove its data directory/);
 });
 
 test('a missing file is told with its path', async () => {

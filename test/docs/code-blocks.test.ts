@@ -174,7 +174,7 @@ describe('the quickstart', () => {
       const { nodes } = await fetchClusterReport(defaultNode(1).clientListen, PATIENCE_MS, clientDialer({}));
       const master = nodes.find(({ redisAddress }) => redisAddress === `127.0.0.1:${port}`);
       process.kill(master?.pid ?? expect.fail(`no node has port ${port}`), 'SIGKILL');
-      await cluster.says(`${master?.nodeId} was ended by SIGKILL`);
+      await cluster.says(`${master?.nodeId} was killed by SIGKILL`);
       client.signal('SIGUSR2');
       await client.says('read {"user":7}');
     } finally {

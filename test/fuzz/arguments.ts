@@ -53,7 +53,7 @@ function parse(args: readonly string[]): Arguments | string {
   if (typeof targets === 'string') return targets;
   const [seed, runs] = [Number(values.seed), Number(values.runs ?? 500)];
   if (!Number.isSafeInteger(seed) || seed < 0) return `--seed is a whole number, not "${values.seed}"`;
-  if (!Number.isSafeInteger(runs) || runs < 1) return `--runs is a whole number from 1, not "${values.runs}"`;
+  if (!Number.isSafeInteger(runs) || runs < 1) return `--runs is an integer from 1, not "${values.runs}"`;
   const seconds = values.seconds ?? (values.runs === undefined ? '60' : undefined);
   if (seconds !== undefined && !(Number(seconds) > 0)) return `--seconds is a number above 0, not "${seconds}"`;
   return { targets, seconds: seconds === undefined ? undefined : Number(seconds), seed, runs, help: values.help };

@@ -23,7 +23,7 @@ test('names of parsers are told apart when they are typed', () => {
 test.each([
   [['--only', 'nonsense'], /^--only takes groups and names: config, .* "nonsense" is none\.$/],
   [['--seed=-1'], '--seed is a whole number, not "-1"'],
-  [['--runs', '0'], '--runs is a whole number from 1, not "0"'],
+  [['--runs', '0'], '--runs is an integer from 1, not "0"'],
   [['--seconds', 'soon'], '--seconds is a number above 0, not "soon"'],
 ])('%j cannot be used', (args, reason) => {
   expect(parseArguments(args)).toEqual(typeof reason === 'string' ? reason : expect.stringMatching(reason));

@@ -179,7 +179,7 @@ describe('a request that is given up', () => {
   test('after its time, the outcome of a write is unknown', async () => {
     const failures = [failureOf(ask(SET, 50)), failureOf(ask(GET, 50))];
     expect(await failures[0]).toMatchObject({ code: 'DEADLINE_EXCEEDED', outcome: 'unknown' });
-    expect(String(await failures[0])).toContain('the write may or may not be done');
+    expect(String(await failures[0])).toContain('the write may or may not have been applied');
     expect(String(await failures[1])).toContain('nothing was changed');
   });
 

@@ -45,7 +45,7 @@ test.each([
 test('a change whose connection broke may be done, unless the server has not looked at it or says so itself', () => {
   expect(lostChange(foreign(status.UNAVAILABLE, 'Connection dropped'), 'n2').code).toBe('OUTCOME_UNKNOWN');
   expect(lostChange(foreign(status.UNAVAILABLE, 'Stream refused by server'), 'n2').code).toBe('UNREACHABLE');
-  const sent = toGrpcStatus(new DcacheError('NO_LEADER', 'an election is under way'));
+  const sent = toGrpcStatus(new DcacheError('NO_LEADER', 'an election is in progress'));
   expect(lostChange(arrived(sent), 'n2').code).toBe('NO_LEADER');
 });
 

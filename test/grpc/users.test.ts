@@ -50,5 +50,5 @@ test('a user is removed by name, and listed without what his passwords are made 
 
 test('a role that there is not is refused by name', () => {
   const request = { ...writeUserSetting({ name: 'app' }), role: 'root' };
-  expect(() => readUserSetting(request)).toThrow('there is no role "root"; a user may read, write, admin');
+  expect(() => readUserSetting(request)).toThrow('there is no role "root"; the roles are read, write, admin');
 });

@@ -45,7 +45,7 @@ export function values({ client, bytes, library, strangers, endpoints, largeValu
   test.each<[string, Buffer]>([
     ['an empty value', Buffer.alloc(0)],
     ['one zero byte', Buffer.alloc(1)],
-    ['bytes that are no text', Buffer.from([0xff, 0xfe, 0x80, 0x00, 0xc3, 0x28])],
+    ['binary data', Buffer.from([0xff, 0xfe, 0x80, 0x00, 0xc3, 0x28])],
     ['every byte there is', Buffer.from(Array.from({ length: 256 }, (_, i) => i))],
     ['a value larger than a batch', randomBytes(LIMITS.maxSessionBatchBytes + 1)],
     ...(isLess ? [] : [largerThanAnAppend()]),

@@ -14,7 +14,7 @@ test('a counter is shown with its help, type and labels', () => {
   recorder.counter('requests', { rpc: 'Get', code: 'OK' }).add(2);
   recorder.counter('requests', { rpc: 'Get', code: 'NO_LEADER' }).add();
   expect(linesOf(recorder).slice(0, 5)).toEqual([
-    '# HELP dcache_requests_total Client requests answered, by rpc and by OK or error code.',
+    '# HELP dcache_requests_total Completed client requests, by RPC and by OK or error code.',
     '# TYPE dcache_requests_total counter',
     'dcache_requests_total{rpc="Get",code="OK"} 2',
     'dcache_requests_total{rpc="Get",code="NO_LEADER"} 1',

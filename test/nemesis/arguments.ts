@@ -108,7 +108,7 @@ function parseSoak(args: readonly string[]): Arguments | string {
   if (programs.length < names.length)
     return `--only takes ${PROGRAMS.join(', ')} with --programs, not "${values.only}"`;
   const jobs = Number(values.jobs);
-  if (!Number.isSafeInteger(jobs) || jobs < 1) return `--jobs is a whole number from 1, not "${values.jobs}"`;
+  if (!Number.isSafeInteger(jobs) || jobs < 1) return `--jobs is an integer from 1, not "${values.jobs}"`;
   return {
     type: 'soak',
     soak: { programs, jobs, servers: values.sentinel ? 'sentinel' : 'dcache', output: values.output },
@@ -146,8 +146,7 @@ function parse(args: readonly string[]): Arguments | string {
   const seed = Number(values.seed);
   if (!Number.isSafeInteger(seed) || seed < 0) return `--seed is a whole number, not "${values.seed}"`;
   const firstRound = Number(values.round);
-  if (!Number.isSafeInteger(firstRound) || firstRound < 1)
-    return `--round is a whole number from 1, not "${values.round}"`;
+  if (!Number.isSafeInteger(firstRound) || firstRound < 1) return `--round is an integer from 1, not "${values.round}"`;
   const lengthMs = Number(values.minutes) * 60_000;
   if (!(lengthMs > 0)) return `--minutes is a number above 0, not "${values.minutes}"`;
   const wholeBoundMs = Number(values['whole-within']) * 1_000;

@@ -38,7 +38,7 @@ test.each([
   [['--mode', 'both'], /--mode is raft or ecc/],
   [['--protocol', 'http'], /--protocol is grpc, redis or redis-cluster/],
   [['--seed', '1.5'], /--seed is a whole number/],
-  [['--round', '0'], /--round is a whole number from 1/],
+  [['--round', '0'], /--round is an integer from 1/],
   [['--minutes', '0'], /--minutes is a number above 0/],
   [['--whole-within', 'soon'], /--whole-within is a number/],
   [['--network', 'wires'], /--network is proxies or namespaces/],

@@ -232,7 +232,7 @@ export class Nemesis {
     if (how === undefined)
       throw new Finding('stuck', `${nodeId} has not stopped ${STOP_BOUND_MS / 1000} s after SIGTERM:\n${node.tail()}`);
     // A process that has only just begun does not know of signals yet, and one that was to restart says so.
-    const inOrder = ['has ended with exit code 0', 'has ended with exit code 75', 'was ended by SIGTERM'];
+    const inOrder = ['exited with code 0', 'exited with code 75', 'was killed by SIGTERM'];
     if (!inOrder.includes(how)) throw new Finding('defect', `${nodeId} was asked to stop and ${how}:\n${node.tail()}`);
   }
 

@@ -29,12 +29,12 @@ test('certificates are for clients and nodes, unless nodes have their own, or a 
 });
 
 test.each<[NodeOptions, RegExp]>([
-  [{ tlsCert: 'n1.pem' }, /--tls-cert and --tls-key belong together/],
-  [OWN, /know one another.*--tls-ca.*--cluster-secret-file/],
+  [{ tlsCert: 'n1.pem' }, /--tls-cert and --tls-key are required together/],
+  [OWN, /authenticate each other.*--tls-ca.*--cluster-secret-file/],
   [{ nodeTlsCert: 'a', nodeTlsKey: 'b' }, /--node-tls-ca/],
   [{ tlsMode: 'require' }, /--cluster-secret-file, or --tls-cert/],
   [{ tlsMode: 'on' }, /off, prefer or require/],
-  [{ clusterSecretFile: 'secret', nodeTlsCert: 'a', nodeTlsKey: 'b' }, /exclude each other/],
+  [{ clusterSecretFile: 'secret', nodeTlsCert: 'a', nodeTlsKey: 'b' }, /are mutually exclusive/],
 ])('%j is refused with the way out', (options, message) => {
   expect(() => resolveConfig(options, 1)).toThrow(
     expect.objectContaining({ code: 'CONFIG_INVALID', message: expect.stringMatching(message) as string }),

@@ -38,7 +38,7 @@ test('another cluster on the same machine has ports, first members and a data fo
   expect(founders[0]).toEqual({ nodeId: 'n1', controlAddress: '127.0.0.1:8201' });
   expect(dataFolder).toBe('.dcache/8100/ecc/n2');
   expect(() => resolve({ basePort: 65_000 })).toThrow(
-    '--base-port is "65000"; it must be a whole number from 1023 to 64900',
+    '--base-port is "65000"; it must be an integer from 1023 to 64900',
   );
 });
 
@@ -85,20 +85,20 @@ test('a node that can be reached from elsewhere knows', () => {
 
 test.each<[NodeOptions, RegExp]>([
   [{ mode: 'mirror' }, /^--mode is "mirror"; it must be raft or ecc$/],
-  [{ id: 'N 1' }, /^--id is "N 1"; it must be lower-case letters, digits and dashes/],
+  [{ id: 'N 1' }, /^--id is "N 1"; it must be up to 32 lower-case letters, digits and dashes/],
   [{ listen: 'here' }, /^--listen is "here"; it must be host:port/],
   [{ controlListen: '127.0.0.1:70000' }, /^--control-listen is "127.0.0.1:70000"/],
   [{ httpListen: 'no' }, /^--http-listen is "no"; it must be host:port, or off$/],
-  [{ nodes: 0 }, /^--nodes is "0"; it must be a whole number from 1 to 63$/],
+  [{ nodes: 0 }, /^--nodes is "0"; it must be an integer from 1 to 63$/],
   [{ nodes: 64 }, /^--nodes is "64"/],
-  [{ nodes: 3, peers: ['n1=127.0.0.1:1'] }, /^--nodes and --peers exclude each other/],
+  [{ nodes: 3, peers: ['n1=127.0.0.1:1'] }, /^--nodes and --peers are mutually exclusive:/],
   [{ peers: ['n1'] }, /^--peers is "n1"; it must be id=host:port/],
   [{ peers: ['n1=a:1', 'n1=b:1'] }, /^--peers names a node twice$/],
   [{ peers: Array.from({ length: 64 }, (_, i) => `n${i}=a:1`) }, /^--peers names 64 nodes, at most 63/],
   [{ listen: '0.0.0.0:7101' }, /^listening on 0.0.0.0 needs --advertise-host/],
   [{ logLevel: 'loud' }, /^--log-level is "loud"; it must be debug, info, warn, error or fatal$/],
   [{ logFormat: 'xml' }, /^--log-format is "xml"; it must be /],
-  [{ tickMs: 1 }, /^--tick-ms is "1"; it must be a whole number from 5 to 10000$/],
+  [{ tickMs: 1 }, /^--tick-ms is "1"; it must be an integer from 5 to 10000$/],
   [{ electionTicks: 3, heartbeatTicks: 2 }, /^election-ticks \(3\) must be at least twice heartbeat-ticks \(2\)$/],
 ])('%j is refused', (options, message) => {
   expect(() => resolve(options)).toThrow(
@@ -108,7 +108,5 @@ test.each<[NodeOptions, RegExp]>([
 
 test('a wrong option from a file is called by file, line and field', () => {
   const options = { tickMs: 1, origins: { tickMs: 'dcache.yaml, line 3: tickMs' } };
-  expect(() => resolve(options)).toThrow(
-    'dcache.yaml, line 3: tickMs is "1"; it must be a whole number from 5 to 10000',
-  );
+  expect(() => resolve(options)).toThrow('dcache.yaml, line 3: tickMs is "1"; it must be an integer from 5 to 10000');
 });

@@ -16,7 +16,7 @@ test.each([
 });
 
 test.each(['~bob/data', '$DATA/n1', '/srv/${NODE}'])('%s is refused: nobody would find that folder', (path) => {
-  expect(() => resolveDataDir(path, '/home/ann')).toThrow('only ~ and $HOME are replaced');
+  expect(() => resolveDataDir(path, '/home/ann')).toThrow('only a leading ~ or $HOME is expanded');
 });
 
 test('data that an earlier release has put into a folder called ~ are found there', () => {

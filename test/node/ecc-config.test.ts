@@ -64,7 +64,7 @@ test('a node whose data port can be reached from elsewhere knows', () => {
 test.each<[NodeOptions, RegExp]>([
   [{ k: 3 }, /^--k is "3"; it must be given together with --m/],
   [{ m: 2 }, /^--m is "2"; it must be given together with --k/],
-  [{ k: 0, m: 0 }, /^RS\(0, 0\): k must be a whole number from 1$/],
+  [{ k: 0, m: 0 }, /^RS\(0, 0\): k must be a positive integer$/],
   [{ k: 2, m: 2 }, /^RS\(2, 2\): k must be a majority of the 4 nodes: choose m below k$/],
   [{ k: 3, m: 2, nodes: 4 }, /^RS\(3, 2\): needs 5 nodes, there are 4/],
   [{ k: 25, m: 2 }, /^RS\(25, 2\): k is at most 24$/],
@@ -73,7 +73,7 @@ test.each<[NodeOptions, RegExp]>([
   [{ leaseMs: 200 }, /^leaseMs \(200\) must be at least three heartbeats \(300 ms\)$/],
   [{ heartbeatTimeoutMs: 550 }, /^heartbeatTimeoutMs \(550\) must be above leaseMs with drift \(550 ms\)$/],
   [{ linkTimeoutMs: 700 }, /^linkTimeoutMs \(700\) must be above heartbeatTimeoutMs \(700\)$/],
-  [{ driftPercent: 51 }, /^--drift-percent is "51"; it must be a whole number from 0 to 50$/],
+  [{ driftPercent: 51 }, /^--drift-percent is "51"; it must be an integer from 0 to 50$/],
   [{ tickMs: 10, hangMs: 1_000 }, /^the minimum election timeout \(60 ms\) must be at least two heartbeats/],
   [
     { maxMemory: '14mb' },
@@ -81,13 +81,13 @@ test.each<[NodeOptions, RegExp]>([
   ],
   [{ maxMemory: '5mb' }, /^--max-memory is "5242880"; it must be 15mb at least for RS\(3, 2\)/],
   [{ k: 20, m: 4, maxMemory: '100mb' }, /^--max-memory is "104857600"; it must be 134mb at least for RS\(20, 4\)/],
-  [{ maxMemory: 'off', eviction: 'lru' }, /^--eviction is "lru"; it must be noeviction as long as/],
+  [{ maxMemory: 'off', eviction: 'lru' }, /^--eviction is "lru"; it must be noeviction unless/],
   [
     { recoveryRate: 'fast' },
-    /^--recovery-rate is "fast"; it must be off, or bytes a second of at least 64kb, like 50mb$/,
+    /^--recovery-rate is "fast"; it must be off, or at least 64kb \(bytes per second\), like 50mb$/,
   ],
   [{ recoveryRate: 1_000 }, /^--recovery-rate is "1000"/],
-  [{ zone: 'rack 7' }, /^--zone is "rack 7"; it must be letters, digits and signs without spaces, 253 at most/],
+  [{ zone: 'rack 7' }, /^--zone is "rack 7"; it must be up to 253 letters, digits and punctuation without spaces/],
   [{ zone: '' }, /^--zone is ""/],
 ])('%j is refused', (options, message) => {
   expect(() => resolve(options)).toThrow(
@@ -110,7 +110,7 @@ test('more memory is never refused where less is allowed', () => {
 });
 
 test.each<[NodeOptions, RegExp]>([
-  [{ k: 3, m: 2 }, /^--k is "3"; it must be left out in raft mode: it is for --mode ecc$/],
+  [{ k: 3, m: 2 }, /^--k is "3"; it must be omitted in raft mode: it applies to --mode ecc$/],
   [{ dataListen: '127.0.0.1:1' }, /^--data-listen is/],
   [{ leaseMs: 500 }, /^--lease-ms is "500"/],
 ])('%j is refused in raft mode, where it is without effect', (options, message) => {

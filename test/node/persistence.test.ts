@@ -43,7 +43,7 @@ test('a disk is held against the memory cap from the start', async () => {
 
 test('values that do not fit under the cap keep the node from starting, and stay', async () => {
   await under(Infinity).write([IMAGE]);
-  await expect(under(1_000).read()).rejects.toThrow('give it the --max-memory that it had');
+  await expect(under(1_000).read()).rejects.toThrow('restore its previous --max-memory');
   const next = under(Infinity);
   await next.read();
   expect(next.restoredImages.lives.map(({ incarnation }) => incarnation)).toEqual(IMAGE.lives);

@@ -118,7 +118,9 @@ scene('Ctrl-C ends a benchmark, the cluster that it started and its data', async
   expect(nodes).toHaveLength(1);
   child.signal('SIGINT');
   expect(await child.ended).toEqual({ exitCode: 3, signal: null });
-  expect(child.stderr).toMatch(/error: stopped by SIGINT; what was started has been stopped and removed/);
+  expect(child.stderr).toMatch(
+    /error: interrupted by SIGINT; all started processes were stopped and their data removed/,
+  );
   expect(nodes.map(Number).filter(isAlive)).toEqual([]);
   expect(leftovers(scene)).toEqual([]);
 });
@@ -126,9 +128,9 @@ scene('Ctrl-C ends a benchmark, the cluster that it started and its data', async
 scene('a benchmark that cannot be is refused before anything is started', async (scene) => {
   const refusals: [string[], number, RegExp][] = [
     [['--workload', 'ycsb-z'], 2, /there is no workload "ycsb-z"; it is one of/],
-    [['--endpoints', '127.0.0.1:1'], 3, /nobody answers at 127\.0\.0\.1:1; start a cluster/],
-    [['--kill', 'n1@1s'], 2, /--kill is for nodes that this command has started, and it starts none; add --spawn/],
-    [['--spawn', 'ecc', '--output', 'missing/run.json'], 2, /--output: there is no folder missing/],
+    [['--endpoints', '127.0.0.1:1'], 3, /no node is reachable at 127\.0\.0\.1:1; start a cluster/],
+    [['--kill', 'n1@1s'], 2, /--kill applies only to nodes that this command starts; add --spawn/],
+    [['--spawn', 'ecc', '--output', 'missing/run.json'], 2, /--output: the directory missing does not exist/],
   ];
   for (const [flags, exitCode, message] of refusals) {
     const answer = await scene.cli(['bench', 'run', ...flags], inside(scene));

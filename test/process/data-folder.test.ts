@@ -6,7 +6,7 @@ import type { Child } from '../support/child.js';
 import { getText, scene, setText } from './harness.js';
 import { expectAll, load, OFTEN, snapshotsOf } from './snapshot-scene.js';
 
-scene('a damaged data folder is named, with the way out', async (scene) => {
+scene('a damaged data directory is named, with the way out', async (scene) => {
   await scene.plan('n1', 'n2', 'n3');
   const node = await scene.start('n1');
   node.signal('SIGTERM');
@@ -15,7 +15,7 @@ scene('a damaged data folder is named, with the way out', async (scene) => {
 
   const { exitCode, stderr } = await scene.cli(scene.startCommand('n1'));
   expect(exitCode, stderr).toBe(6);
-  expect(stderr).toMatch(/^error: data folder data-n1: .*; remove it so that this node joins anew/m);
+  expect(stderr).toMatch(/^error: data directory data-n1: .*; remove the directory so that this node rejoins/m);
   expect(stderr).not.toMatch(/^ {4}at /m);
 });
 
@@ -33,7 +33,7 @@ scene('a node whose snapshot is damaged does not serve it, and says how to go on
   const child = scene.spawn(hurt, scene.startCommand(hurt, OFTEN));
   const { exitCode } = await child.ended;
   expect(exitCode).toBe(6);
-  expect(child.stderr).toContain('remove its data folder');
+  expect(child.stderr).toContain('remove its data directory');
   expect(child.stderr).not.toMatch(/^\s+at /m);
 
   rmSync(join(scene.folder, `data-${hurt}`), { recursive: true });
@@ -43,7 +43,7 @@ scene('a node whose snapshot is damaged does not serve it, and says how to go on
   await expectAll(scene.client(hurt), 300);
 });
 
-scene('an older copy of a data folder is refused, and the node joins without it', async (scene) => {
+scene('an older copy of a data directory is refused, and the node joins without it', async (scene) => {
   await scene.startAll();
   const leader = await scene.leader();
   const id = leader === 'n2' ? 'n3' : 'n2';
@@ -68,7 +68,10 @@ scene('an older copy of a data folder is refused, and the node joins without it'
   });
   expect(await refused.ended).toMatchObject({ exitCode: 6 });
   expect(refused.stderr).toMatch(
-    new RegExp(`^error: .*data folder data-${id}: entries are missing .* older copy .*; remove it so that`, 'm'),
+    new RegExp(
+      `^error: .*data directory data-${id}: entries .* are missing, .* older copy .*; remove the directory so that`,
+      'm',
+    ),
   );
 
   rmSync(folder, { recursive: true });
@@ -77,7 +80,7 @@ scene('an older copy of a data folder is refused, and the node joins without it'
   expect(await getText(scene.client(id), 'fruit')).toBe('cherry');
 });
 
-scene('the data folder of another node is refused, with its name', async (scene) => {
+scene('the data directory of another node is refused, with its name', async (scene) => {
   await scene.startAll();
   await scene.node('n3').kill();
   cpSync(join(scene.folder, 'data-n3'), join(scene.folder, 'copy'), { recursive: true });
@@ -85,16 +88,16 @@ scene('the data folder of another node is refused, with its name', async (scene)
   const { exitCode, stderr } = await scene.cli(scene.startCommand('spare', { id: 'n2', 'data-dir': 'copy' }));
   expect(exitCode, stderr).toBe(5);
   expect(stderr).toMatch(
-    /^error: the data folder copy belongs to n3 in raft mode; start it with --id n3 --mode raft, or choose another/m,
+    /^error: the data directory copy belongs to n3 in raft mode; start it with --id n3 --mode raft, or choose another/m,
   );
 });
 
-scene('a data folder in use is refused, with the pid of its node', async (scene) => {
+scene('a data directory in use is refused, with the pid of its node', async (scene) => {
   await scene.plan('n1', 'n2', 'n3', 'spare');
   const node = await scene.start('n1');
   const { exitCode, stderr } = await scene.cli(scene.startCommand('spare', { id: 'n1', 'data-dir': 'data-n1' }));
   expect(exitCode, stderr).toBe(5);
-  expect(stderr).toContain(`data folder data-n1 is held by process ${node.pid}; stop that node`);
+  expect(stderr).toContain(`data directory data-n1 is locked by process ${node.pid}; stop that node`);
 });
 
 scene('a node with the data of another cluster is not listened to, and both clusters are named', async (scene) => {
@@ -111,7 +114,7 @@ scene('a node with the data of another cluster is not listened to, and both clus
 
   const stranger = await scene.start('n3');
   await stranger.says(
-    `n1 belongs to cluster ${ours}, n3 to cluster ${theirs}: give one of them another data folder or other --peers`,
+    `n1 belongs to cluster ${ours}, n3 to cluster ${theirs}: give one of them another data directory or other --peers`,
   );
 });
 

@@ -44,7 +44,7 @@ describe.sequential('the default layout', () => {
       expect(await scene.cli(['kv', 'set', 'fruit', 'cherry'])).toMatchObject({ exitCode: 0, stdout: 'OK\n' });
       const fourth = await scene.cli(['node', 'start', '--mode', 'raft']);
       expect(fourth.exitCode).toBe(5);
-      expect(fourth.stderr).toMatch(/^error: all 3 places of the default layout are taken /m);
+      expect(fourth.stderr).toMatch(/^error: all 3 node ids of the default layout are in use /m);
     });
   });
 
@@ -53,7 +53,7 @@ describe.sequential('the default layout', () => {
       useDefaultLayout(scene, 3);
       const start = ['cluster', 'start', '--mode', 'raft', '--nodes', '3'];
       const cluster = scene.spawn('cluster start', start);
-      await cluster.says('The cluster runs.');
+      await cluster.says('The cluster is running.');
       expect(cluster.stdout).toContain('3 of 3 nodes up, 1 more node may fail');
       const pids = (await scene.untilServing()).nodes.map((node) => node.pid);
       expect(await scene.cli(['kv', 'set', 'fruit', 'cherry'])).toMatchObject({ exitCode: 0 });
@@ -64,7 +64,7 @@ describe.sequential('the default layout', () => {
       expect(await portsInUse()).toEqual([]);
 
       const again = scene.spawn('cluster start again', start);
-      await again.says('The cluster runs.');
+      await again.says('The cluster is running.');
       expect(await scene.cli(['kv', 'get', 'fruit'])).toMatchObject({ exitCode: 0, stdout: 'cherry' });
 
       // Where the machine is busy the first may be heard too late, and what is told then is that its ports are taken.
@@ -74,7 +74,7 @@ describe.sequential('the default layout', () => {
       });
       expect(second).toMatchObject({ exitCode: 5, stdout: '' });
       expect(second.stderr).toMatch(
-        /^error: a cluster runs here already: n1, n2, n3, raft mode\. .* --base-port 8100\. See: .*dcache cluster status$/m,
+        /^error: a cluster is already running here: n1, n2, n3, raft mode\. .* --base-port 8100\. See: .*dcache cluster status$/m,
       );
 
       const left = (await scene.untilServing()).nodes.map((node) => node.pid);
@@ -101,7 +101,7 @@ describe.sequential('the default layout', () => {
       await playScene(async (scene) => {
         useDefaultLayout(scene, 3);
         const cluster = scene.spawn('cluster start', ['cluster', 'start', '--mode', mode, '--nodes', '3']);
-        await cluster.says('The cluster runs.');
+        await cluster.says('The cluster is running.');
         const before = (await scene.untilServing()).nodes.map(({ pid }) => pid);
         const load = new Load(scene.client());
         await load.untilWritten(200);
@@ -116,7 +116,7 @@ describe.sequential('the default layout', () => {
         expect(events.at(-1)).toMatchObject({ event: 'done' });
         const pids = (await scene.untilServing()).nodes.map(({ pid }) => pid);
         expect(pids.filter((pid) => before.includes(pid))).toEqual([]);
-        expect(cluster.output).toContain('n1 has left, and is started again');
+        expect(cluster.output).toContain('n1 has exited and is restarting');
 
         await load.untilWritten(200);
         await load.settle(scene.client());
@@ -135,7 +135,7 @@ describe.sequential('the default layout', () => {
       );
       await scene.untilServing();
       const asked = scene.spawn('restart', ['cluster', 'restart', 'n2']);
-      await asked.says('n2: nobody would start it again, so restart it now:');
+      await asked.says('n2: it has no supervisor, so restart it now:');
       expect(asked.stdout).toContain(
         `kill ${two?.pid}\n    ${DCACHE} node start --id n2 --mode raft --nodes 3 --data-dir ${join(scene.folder, '.dcache/raft/n2')}\n`,
       );
@@ -144,7 +144,7 @@ describe.sequential('the default layout', () => {
       expect(await scene.cli(['cluster', 'restart', 'n1'])).toMatchObject({
         exitCode: 3,
         stderr: expect.stringMatching(
-          /^error: the cluster cannot do without n1 now: n2 is down; see `\S+dcache cluster status --endpoints \S+`\n$/,
+          /^error: the cluster cannot serve without n1 now: n2 is down; see `\S+dcache cluster status --endpoints \S+`\n$/,
         ) as string,
       });
       const again = ['node', 'start', '--mode', 'raft', '--id', 'n2', '--supervised'];
@@ -164,9 +164,9 @@ describe.sequential('the default layout', () => {
     await playScene(async (scene) => {
       useDefaultLayout(scene, 5);
       const cluster = scene.spawn('cluster start', ['cluster', 'start', '--mode', 'ecc']);
-      await cluster.says('The cluster runs.');
+      await cluster.says('The cluster is running.');
       expect(cluster.stdout).toContain('RS(3,2): serving; 2 more nodes may fail');
-      expect(cluster.stdout).toContain('what was acknowledged is there when they are started again');
+      expect(cluster.stdout).toContain('acknowledged writes survive a restart.');
       const pids = (await scene.untilServing()).nodes.map((node) => node.pid);
       expect(await scene.cli(['kv', 'set', 'fruit', 'cherry'])).toMatchObject({ exitCode: 0 });
       expect((await scene.cli(['cluster', 'map'])).stdout).toContain('20 groups, 60 partitions');
@@ -195,7 +195,7 @@ describe.sequential('the default layout', () => {
       const own = ['--base-port', '8100'];
       const first = scene.spawn('first', ['cluster', 'start', '--mode', 'raft', '--nodes', '1']);
       const second = scene.spawn('second', ['cluster', 'start', '--mode', 'ecc', '--nodes', '3', ...own]);
-      await Promise.all([first, second].map((cluster) => cluster.says('The cluster runs.')));
+      await Promise.all([first, second].map((cluster) => cluster.says('The cluster is running.')));
       expect(second.stdout).toContain(`${DCACHE} cluster status --base-port 8100\n`);
       expect(second.stdout).toContain('redis-cli -p 8702 sentinel get-master-addr-by-name mymaster');
       expect(first.stdout).not.toContain('kill -9');
@@ -204,7 +204,7 @@ describe.sequential('the default layout', () => {
 
       const { nodes } = await told<{ nodes: { pid: number }[] }>('cluster', 'status');
       process.kill(nodes[2]?.pid ?? 0, 'SIGKILL');
-      await second.says('n3 was ended by SIGKILL');
+      await second.says('n3 was killed by SIGKILL');
       const command = `${DCACHE} node start --id n3 --mode ecc --nodes 3 --k 2 --m 1 --data-dir ${join(scene.folder, '.dcache/8100/ecc/n3')} --base-port 8100`;
       expect(second.stdout).toContain(`in another terminal: ${command}\n`);
       const ways = [['cluster', 'recover', '--explain'], ['top'], ['doctor']];

@@ -74,7 +74,7 @@ eccScene('a cluster of which every node was killed begins empty, and says that i
 
   const { map } = await untilRedundant(scene);
   expect(new Set(map?.groups.map(({ lossGeneration }) => lossGeneration))).toEqual(new Set([1]));
-  for (const id of scene.founders) await scene.node(id).says('it begins empty');
+  for (const id of scene.founders) await scene.node(id).says('starts empty');
   const client = scene.client();
   expect(await client.count()).toBe(0);
   await setText(client, 'fruit', 'cherry');
@@ -93,9 +93,9 @@ eccScene('with three of five memories gone nothing is given up before somebody s
   // Those whose death was noticed first may have been taken out in time, or be back: then there are groups that have lost nothing.
   const lostGroups = await scene.until('every node says what is lost', async () => {
     const { stdout } = await scene.cli(['cluster', 'status', ...endpoints]);
-    if (!scene.founders.every((id) => stdout.includes(`${id} does not serve: group`))) return undefined;
+    if (!scene.founders.every((id) => stdout.includes(`${id} is not serving: group`))) return undefined;
     const [, groups] =
-      /data of groups? ([\d, ]+) (?:is|are) lost: more nodes failed than the code allows/.exec(stdout) ?? [];
+      /data of groups? ([\d, ]+) (?:is|are) lost: more nodes failed than the erasure code tolerates/.exec(stdout) ?? [];
     return groups?.split(', ').map(Number);
   });
   const lost = await scene.until('the map is told', () => scene.status('n2'));
@@ -108,8 +108,8 @@ eccScene('with three of five memories gone nothing is given up before somebody s
   expect((await scene.cli(['kv', 'set', lostKey, 'new', ...endpoints])).exitCode).toBe(6);
 
   const unasked = await scene.cli(['cluster', 'recover', '--accept-data-loss', ...endpoints]);
-  expect(unasked.stdout).toMatch(/begin empty: nobody knows anything of them/);
-  expect(unasked).toMatchObject({ exitCode: 2, stderr: expect.stringContaining('say --yes') as string });
+  expect(unasked.stdout).toMatch(/restart empty: none of their data survives/);
+  expect(unasked).toMatchObject({ exitCode: 2, stderr: expect.stringContaining('pass --yes') as string });
 
   const accepted = await scene.cli(['cluster', 'recover', '--accept-data-loss', '--yes', '--json', ...endpoints]);
   expect(accepted).toMatchObject({ exitCode: 0 });
@@ -135,7 +135,7 @@ eccScene('with three of five memories gone nothing is given up before somebody s
   const status = (): Promise<Answer> => scene.cli(['cluster', 'status', ...endpoints]);
   expect(await status()).toMatchObject({
     exitCode: 6,
-    stdout: expect.stringContaining('lost data that was given up') as string,
+    stdout: expect.stringContaining('lost data in a declared loss') as string,
   });
   expect((await scene.cli(['cluster', 'recover', '--acknowledge-loss', ...endpoints])).exitCode).toBe(0);
   expect(await status()).toMatchObject({ exitCode: 0, stdout: expect.not.stringContaining('lost data') as string });
@@ -151,14 +151,14 @@ eccScene(
     await scene.start('n2');
     await scene.leader('n1', 'n2');
     const accept = (): Promise<Answer> => scene.cli(['cluster', 'recover', '--accept-data-loss', '--yes']);
-    expect((await accept()).stdout).toMatch(/- start n3 on its machine.*\n.*- or another machine in its place/);
+    expect((await accept()).stdout).toMatch(/- start n3 on its machine.*\n.*- or replace it with another machine/);
 
-    expect((await scene.cli(['cluster', 'remove', 'n3'])).stdout).toContain(' --explain` says what to do next');
+    expect((await scene.cli(['cluster', 'remove', 'n3'])).stdout).toContain(' --explain` shows what to do next');
     const refused = await scene.until('the loss is seen', async () => {
       const answer = await accept();
       return answer.exitCode === 3 ? answer : undefined;
     });
-    expect(refused.stderr).toMatch(/let a node called n3 in again \(\S*dcache cluster add .*n3\), and start it/);
+    expect(refused.stderr).toMatch(/readmit a node named n3 \(\S*dcache cluster add .*n3\), and start it/);
     expect(await scene.cli(['cluster', 'add', 'n3'])).toMatchObject({ exitCode: 0 });
     await scene.start('n3', { 'data-dir': 'another-machine' });
     await scene.until('it is given up', async () => (await accept()).exitCode === 0);

@@ -66,7 +66,7 @@ eccScene(
     // Nothing can be written under the name of a folder.
     for (let group = 0; group < 12; group++) mkdirSync(join(folderOf(scene, 'n2'), `unfinished-${group}`));
     expect((await stopCluster(scene)).map((code) => code === 0)).toEqual([true, false, true]);
-    expect(scene.node('n2').output).toContain('files of values could not be written');
+    expect(scene.node('n2').output).toContain('files could not be written');
     rmSync(folderOf(scene, 'n2'), { recursive: true });
     await startAgain(scene);
     await expectAll(scene);
@@ -77,8 +77,8 @@ eccScene(
       writeFileSync(file, i === 0 ? bytes.fill(1, 20, 30) : bytes.fill(1, bytes.length - 10));
     }
     await startAgain(scene);
-    expect(scene.node('n1').output).toMatch(/a file of values is left out/);
-    expect(scene.node('n1').output).toMatch(/blocks of a file of values are damaged/);
+    expect(scene.node('n1').output).toMatch(/a value file is skipped,/);
+    expect(scene.node('n1').output).toMatch(/blocks of a value file are corrupt:/);
     await scene.until('n1 has mended it by itself', async () => {
       const metrics = await (await fetch(`http://${scene.planOf('n1').http}/metrics`)).text();
       return /finding="mended"} [1-9]/.test(metrics) && /^dcache_owed_segments 0/m.test(metrics);
@@ -99,7 +99,7 @@ eccScene(
     expect(await stopCluster(scene)).toEqual([0, 0, 0]);
     expect(scene.founders.filter((id) => existsSync(folderOf(scene, id)))).toEqual([]);
     await startAgain(scene);
-    await scene.node('n1').says('it begins empty');
+    await scene.node('n1').says('starts empty');
     expect((await scene.cli(['cluster', 'persist'])).stdout).toMatch(/^off:/);
   },
   RS_2_1,
@@ -128,7 +128,7 @@ eccScene(
     await killAll(scene);
     await startAgain(scene);
     await expectAll(scene);
-    expect((await scene.cli(['cluster', 'status'])).stdout).toContain('may be undone');
+    expect((await scene.cli(['cluster', 'status'])).stdout).toContain('may have been rolled back');
 
     await scene.until('it is set', async () => (await scene.cli(['cluster', 'persist', 'stop'])).exitCode === 0);
     await scene.until('the files are gone', () => scene.founders.every((id) => filesOf(scene, id).length === 0));
@@ -174,7 +174,7 @@ eccScene(
     await stopCluster(scene);
     for (const id of ['n1', 'n2']) rmSync(folderOf(scene, id), { recursive: true });
     await startAgain(scene);
-    await scene.node('n3').says('files of values are set aside');
+    await scene.node('n3').says('value files are set aside');
     expect(setAsideAt(scene, 'n3')).toHaveLength(12);
   },
   RS_2_1,
@@ -204,8 +204,8 @@ eccScene(
     }
     await startAgain(scene);
     await expectAll(scene);
-    expect((await scene.cli(['cluster', 'status'])).stdout).toContain('may be undone');
-    await scene.node('n3').says('files of values are set aside');
+    expect((await scene.cli(['cluster', 'status'])).stdout).toContain('may have been rolled back');
+    await scene.node('n3').says('value files are set aside');
     expect(setAsideAt(scene, 'n3')).toContain('journal-1');
   },
   RS_2_1,

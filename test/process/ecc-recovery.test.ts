@@ -84,7 +84,7 @@ eccScene('a node that dies while it is refilled is refilled from the start, and 
 });
 
 eccScene(
-  'the others take the places of a node that was taken out for good',
+  'the others take the places of a node that was removed for good',
   async (scene) => {
     await scene.startAll();
     await untilRedundant(scene);

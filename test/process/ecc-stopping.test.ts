@@ -34,9 +34,9 @@ eccScene(
     await load.untilWritten(500);
 
     const { exitCode, stdout } = await scene.cli(['cluster', 'remove', taken]);
-    expect([exitCode, stdout]).toEqual([0, expect.stringContaining('its places have moved to others')]);
+    expect([exitCode, stdout]).toEqual([0, expect.stringContaining('its shards have moved to other nodes:')]);
     // A quarter of all, give or take what the balance has moved.
-    expect(stdout).toMatch(/hands over the [1-9]\d? partitions that it leads/);
+    expect(stdout).toMatch(/handing over the [1-9]\d? partitions for which it is primary/);
     await load.untilWritten(200);
     await untilRedundant(scene, leader);
     await scene.node(taken).kill();

@@ -45,7 +45,7 @@ eccScene(
     const { client } = scene.planOf('n4');
     const { exitCode, stdout, stderr } = await scene.cli(['cluster', 'remove', 'n4', '--endpoints', client]);
     expect([exitCode, stdout], stderr).toEqual([0, expect.stringContaining('n4 is no longer a member')]);
-    expect(stdout).toContain('its places have moved to others: nothing is missing');
+    expect(stdout).toContain('its shards have moved to other nodes: redundancy is intact');
     const report = await untilRedundant(scene);
     expect(report.nodes.map(({ nodeId }) => nodeId)).toEqual(['n1', 'n2', 'n3']);
     expect([...placesByNode(report).keys()].sort()).toEqual(['n1', 'n2', 'n3']);

@@ -152,7 +152,7 @@ describe.skipIf(!MAY_MOUNT)('under a cgroup limit (takes root to try)', () => {
       expect(KEYS.filter((key, i) => values[i] !== valueOf(key))).toEqual([]);
       expect(await scene.client().delete('key 0')).toBe(true);
       if (shape.mode === 'ecc')
-        expect(scene.node('n2').output).toContain('the existing data exceed the derived memory limit');
+        expect(scene.node('n2').output).toContain('the existing data exceeds the derived memory limit');
     }),
   );
 });

@@ -7,7 +7,7 @@ import { getText, scene, setText } from './harness.js';
 
 const sizeOf = (report: ClusterReport | undefined): number | undefined => report?.nodes[0]?.clusterSize;
 
-scene('a node whose data folder was deleted joins again under a new raft id, and three vote', async (scene) => {
+scene('a node whose data directory was deleted joins again under a new raft id, and three vote', async (scene) => {
   await scene.startAll();
   const leader = await scene.leader();
   const lost = leader === 'n2' ? 'n3' : 'n2';
@@ -42,7 +42,9 @@ scene('another machine takes the place of a node only if it is told to replace i
   const command = scene.startCommand(lost, { 'data-dir': join(scene.folder, 'elsewhere') });
 
   const refused = scene.spawn(lost, command);
-  await refused.says(`${lost} is on record at ${before}, and this node comes from ${now} with an empty data folder`);
+  await refused.says(
+    `${lost} is registered at ${before}, and this node connects from ${now} with an empty data directory`,
+  );
   await refused.says('start it with --replace');
   await refused.kill();
 
@@ -68,7 +70,7 @@ scene('cluster add lets a fourth node in, cluster remove takes it out', async (s
   await setText(scene.client('n1'), 'fruit', 'cherry');
 
   const early = scene.spawn('n4', scene.startCommand('n4'));
-  await early.says('the cluster does not expect a node called n4; run `');
+  await early.says('the cluster does not expect a node named n4; run `');
 
   const added = await scene.cli(['cluster', 'add', 'n4']);
   expect(added).toMatchObject({ exitCode: 0, stderr: '' });
@@ -84,7 +86,7 @@ scene('cluster add lets a fourth node in, cluster remove takes it out', async (s
 
   const again = await scene.cli(['cluster', 'remove', 'n4']);
   expect(again.exitCode).toBe(5);
-  expect(again.stderr).toMatch(/^error: the cluster has no node called n4; see `.*dcache cluster status.*`\n$/);
+  expect(again.stderr).toMatch(/^error: the cluster has no node named n4; see `.*dcache cluster status.*`\n$/);
 });
 
 scene('removing the leader leaves a cluster that serves', async (scene) => {

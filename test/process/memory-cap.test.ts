@@ -23,7 +23,7 @@ async function refusesWhatNeverFits(client: DcacheClient, capBytes: string): Pro
   for (const size of [Number(capBytes), 3 * Number(capBytes)]) {
     const refusal = client.set('huge', 'x'.repeat(size), { timeoutMs: 20_000 });
     await expect(refusal).rejects.toMatchObject({ code: 'STORE_FULL', outcome: 'not-done' });
-    await expect(refusal).rejects.toThrow(new RegExp(`cap of ${capBytes} bytes.*--max-memory`));
+    await expect(refusal).rejects.toThrow(new RegExp(`limit of ${capBytes} bytes.*--max-memory`));
   }
   expect(await getText(client, 'huge')).toBeUndefined();
 }
@@ -80,7 +80,7 @@ scene('a cap that cannot be is refused at the start', async (scene) => {
     ['max-memory', '12 parsecs', 'from 1mb to 16gb'],
     ['max-memory', '1kb', 'from 1mb to 16gb'],
     ['eviction', 'mru', 'noeviction, lru, ttl'],
-    ['eviction', 'lru', 'sets no cap'],
+    ['eviction', 'lru', 'sets a limit'],
   ] as const) {
     const answer = await scene.cli(scene.startCommand('n1', { [flag]: value }));
     expect(answer.exitCode).toBe(5);

@@ -44,8 +44,8 @@ test.skipIf(BROWSER === undefined)(
       await scene.startAll();
       await untilRedundant(scene);
       const well = await untilTold(scene, '2 more nodes may fail');
-      expect(well).toContain('Nothing is wrong.');
-      expect(well).toContain('Who leads and holds what');
+      expect(well).toContain('No problems.');
+      expect(well).toContain('Shard placement');
 
       const client = scene.client();
       await setText(client, '<b>hot</b>', 'x');
@@ -54,9 +54,9 @@ test.skipIf(BROWSER === undefined)(
       await cool();
 
       await scene.node('n5').kill();
-      const ill = await untilTold(scene, 'n5 does not answer');
+      const ill = await untilTold(scene, 'n5 is unreachable');
       expect(ill).toContain('dcache node start --id n5');
-      expect(ill).toContain('n5 is gone');
+      expect(ill).toContain('n5 is down');
     }, RS_3_2),
 );
 

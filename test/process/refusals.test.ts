@@ -96,6 +96,6 @@ scene('a write that a cut-off leader has taken is reported as unknown, and may w
     return outcome instanceof DcacheError && outcome.outcome === 'unknown' ? outcome : undefined;
   });
   expect(failure).toMatchObject({ code: 'DEADLINE_EXCEEDED', outcome: 'unknown' });
-  expect(String(failure)).toContain('the write may or may not be done');
+  expect(String(failure)).toContain('the write may or may not have been applied');
   expect(['apple', 'cherry']).toContain(await getText(scene.client(), 'fruit'));
 });

@@ -28,7 +28,7 @@ eccScene(
     const whole = await scene.cli(['cluster', 'scrub']);
     expect(whole, whole.stdout + whole.stderr).toMatchObject({ exitCode: 0 });
     expect(whole.stdout).toMatch(/n1 +[1-9]\d* .*\n.*n2 +[1-9]\d* .*\n.*n3 +[1-9]\d* /);
-    expect(whole.stdout).toMatch(/\d+ shards checked, all right/);
+    expect(whole.stdout).toMatch(/\d+ shards checked, all intact/);
 
     await scene.node('n3').kill();
     const { stdout, exitCode } = await scene.cli(['cluster', 'scrub', '--json']);

@@ -57,7 +57,7 @@ test('nothing on stdin empties no key', async () => {
     dcache kv set full ""; dcache kv get full; : > empty; dcache kv set full < empty`;
   const { out, err } = await shell(script);
   expect(out).toBe('OK\n2\n2\ncherry\nOK\nOK\n');
-  expect(err).toBe('error: no value: stdin is empty. An empty value is written ""\n'.repeat(2));
+  expect(err).toBe('error: no value: stdin is empty. Write an empty value as ""\n'.repeat(2));
 });
 
 test.runIf(process.platform === 'linux')(
@@ -69,7 +69,7 @@ test.runIf(process.platform === 'linux')(
     dcache kv scan x; { read -r k; dcache kv set "$k" --file -; } < names.txt; dcache kv get x1; dcache kv set x2 < names.txt`;
     const { out, err } = await shell(script);
     expect(out).toBe('x1 2\nx2 2\nx3 2\nOK\nx2\nx3\nOK\n');
-    expect(err).toContain('like the list of a loop');
+    expect(err).toContain('such as the input of a loop');
   },
 );
 

@@ -59,7 +59,7 @@ eccScene(
     useDefaultLayout(scene, 3);
     const start = async (): Promise<Child> => {
       const cluster = scene.spawn('cluster start', ['cluster', 'start', '--nodes', '3']);
-      await cluster.says('The cluster runs.');
+      await cluster.says('The cluster is running.');
       return cluster;
     };
     const first = await start();
@@ -73,7 +73,7 @@ eccScene(
     for (const { pid } of nodes) process.kill(pid, 'SIGSTOP');
     await signalUntil(scene, second, () => !nodes.some(({ pid }) => isAlive(pid)));
     expect(await second.ended).toEqual({ exitCode: 6, signal: null });
-    expect(second.stderr).toMatch(/not all nodes have written their values: .*n1 was ended by SIGKILL/);
+    expect(second.stderr).toMatch(/not all nodes have written their values: .*n1 was killed by SIGKILL/);
     expect(second.stdout).not.toMatch(/^stopped$/m);
   },
   RS_2_1,

@@ -59,10 +59,10 @@ test('new certificates are taken under load, and end no connection', { timeout: 
     await scene.untilServing();
     const stop = writing(scene.client());
     await makeCertificates(scene, '--renew', '--days', '30');
-    await Promise.all(scene.founders.map((id) => scene.node(id).says('certificates changed')));
+    await Promise.all(scene.founders.map((id) => scene.node(id).says('certificates reloaded')));
     expect((await scene.untilServing()).up).toBe(3);
     expect(await stop()).toBeGreaterThan(0);
     for (const id of scene.founders)
-      expect(scene.node(id).stderr).not.toMatch(/data link was|view of the cluster changed.*"up":2/);
+      expect(scene.node(id).stderr).not.toMatch(/data link was|cluster view changed.*"up":2/);
   }, ECC),
 );

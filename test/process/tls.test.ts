@@ -24,7 +24,7 @@ test.each([
     expect(await scene.cli(['cluster', 'status', ...flags])).toMatchObject({ exitCode: 0, stderr: '' });
     const plain = await scene.cli(['kv', 'get', 'fruit']);
     expect(plain.exitCode).toBe(3);
-    expect(plain.stderr).toMatch(/wants TLS/);
+    expect(plain.stderr).toMatch(/requires TLS/);
 
     const ca = readFileSync(`${scene.folder}/tls/ca.pem`);
     const [host = '', port = ''] = scene.planOf('n2').redis.split(':');

@@ -30,7 +30,7 @@ scene('users are the same at every node, outlive a restart of all, and their pas
 
   expect(await scene.cli(shop)).toMatchObject({
     exitCode: 2,
-    stderr: expect.stringContaining('the first user has to be an admin') as string,
+    stderr: expect.stringContaining('the first user must be an admin') as string,
   });
   expect(await scene.cli(['user', 'set', 'default', '--role', 'admin', '--no-password'])).toMatchObject({
     exitCode: 0,
@@ -50,7 +50,7 @@ scene('users are the same at every node, outlive a restart of all, and their pas
 
   const nodes = ['n1', 'n2', 'n3'].map((id) => scene.node(id));
   const told = nodes.map((node) => node.stdout + node.stderr).join('');
-  expect(told).toContain('users known');
+  expect(told).toContain('user list loaded');
   await Promise.all(nodes.map((node) => node.kill()));
   const kept = filesUnder(scene.folder).filter((path) => path !== file);
   expect(kept.length).toBeGreaterThan(0);

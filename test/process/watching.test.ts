@@ -43,7 +43,7 @@ scene(
     await sees(`${follower} up again`, ({ up }) => up === 3);
 
     await Promise.all(['n1', 'n2', 'n3'].map((id) => scene.node(id).kill()));
-    await sees('that nobody answers', ({ error }) => error?.code === 'UNREACHABLE');
+    await sees('that no node is reachable', ({ error }) => error?.code === 'UNREACHABLE');
     await Promise.all(['n1', 'n2', 'n3'].map((id) => scene.start(id)));
     await sees('three nodes again', ({ up }) => up === 3);
 
@@ -63,7 +63,15 @@ scene(
     expect(problems(well.findings)).toEqual([]);
     expect(well.exitCode).toBe(0);
     expect(well.findings.map(({ check }) => check)).toEqual(
-      expect.arrayContaining(['Node', 'lmdb', 'reed-solomon', 'data folder', 'cluster', 'clock of n1', 'clock of n3']),
+      expect.arrayContaining([
+        'Node',
+        'lmdb',
+        'reed-solomon',
+        'data directory',
+        'cluster',
+        'clock of n1',
+        'clock of n3',
+      ]),
     );
 
     await scene.node('n2').kill();
@@ -71,7 +79,7 @@ scene(
     const ill = await doctor(scene);
     expect(ill.exitCode).toBe(1);
     expect(problems(ill.findings)).toMatchObject([
-      { check: `endpoint ${scene.planOf('n2').client}`, message: 'nobody answers' },
+      { check: `endpoint ${scene.planOf('n2').client}`, message: 'unreachable' },
     ]);
     expect(ill.findings.find(({ check }) => check === 'cluster')).toMatchObject({
       state: 'warning',
@@ -93,7 +101,7 @@ scene('top tells a node that is down, with the command that starts it, and goes 
   expect(exitCode).toBe(0);
   const { serves, findings, nodes } = JSON.parse(stdout) as Overview;
   expect(serves).toBe(true);
-  expect(findings[0]?.text).toContain('n2 does not answer');
+  expect(findings[0]?.text).toContain('n2 is unreachable');
   expect(findings[0]?.toDo[0]).toContain('dcache node start --id n2');
   expect(nodes.map(({ up }) => up)).toEqual([true, false, true]);
 });

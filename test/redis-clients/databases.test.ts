@@ -97,9 +97,9 @@ describe.each(SHAPES)('in %s', (_, shape) => {
     const many = "local n = 0 for i = 1, 600 do n = n + #redis.call('KEYS', 'worker:' .. i) end return n";
     expect(await third.eval(many, 1, 'chain')).toBe(1);
     const endless = "local p = 'chain' while #redis.call('KEYS', p) > 0 do p = p .. '*' end";
-    await expect(third.eval(endless, 0)).rejects.toThrow('with ever new patterns; nothing is done');
+    await expect(third.eval(endless, 0)).rejects.toThrow('with new patterns; nothing was changed');
     await Promise.all(Array.from({ length: 600 }, (_, i) => third.set(`long:${i}`.padEnd(1_000, '.'), '1')));
-    await expect(third.eval("return #redis.call('KEYS', 'long:*')", 0)).rejects.toThrow('use SCAN outside of it');
+    await expect(third.eval("return #redis.call('KEYS', 'long:*')", 0)).rejects.toThrow('use SCAN outside the script');
   });
 
   test('a connection is listed with its database', async () => {

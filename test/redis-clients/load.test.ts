@@ -78,7 +78,7 @@ test('a cluster is not loaded into itself', async () => {
   const { exitCode, stderr } = await target.cli(['kv', 'load', `redis://${target.planOf('n1').redis}`]);
   expect({ exitCode, stderr }).toEqual({
     exitCode: 2,
-    stderr: expect.stringContaining('the cluster itself') as string,
+    stderr: expect.stringContaining('the target cluster;') as string,
   });
 });
 

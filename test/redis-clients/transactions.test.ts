@@ -35,10 +35,10 @@ describe.each(SHAPES)('in %s', (_, shape) => {
     await ask('SET a 1', 'SET b 2', 'WATCH a', 'MULTI', 'SET b moved');
     const [reply] = await ask('EXEC');
     if (isTogether) expect(reply).toBe('*1 +OK');
-    else expect(reply).toMatch(/^-CROSSSLOT Keys in request don't hash to the same slot: give them a common part/);
+    else expect(reply).toMatch(/^-CROSSSLOT Keys in request don't hash to the same slot: give them a common hash tag/);
     expect(await ask('GET b')).toEqual([isTogether ? '$5 moved' : '$1 2']);
     expect(await ask('WATCH a', 'MULTI', 'SET a 2', 'FLUSHALL', 'EXEC')).toContain(
-      '-ERR after WATCH a transaction can have commands for single keys only; nothing is done',
+      '-ERR after WATCH a transaction can contain only single-key commands; nothing was changed',
     );
   });
 

@@ -181,7 +181,7 @@ describe('a transaction', () => {
 
   test('does nothing if a script in it is stopped', async () => {
     for (const script of ['while true do end', "return redis.call('KEYS', '*')"]) {
-      expect(await last('WATCH k', 'MULTI', increment, ['EVAL', script, '0'], 'EXEC')).toContain('nothing is done');
+      expect(await last('WATCH k', 'MULTI', increment, ['EVAL', script, '0'], 'EXEC')).toContain('nothing was changed');
     }
     expect(await last('EXISTS k')).toBe(0);
   });

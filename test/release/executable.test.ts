@@ -66,7 +66,7 @@ test.skipIf(process.platform !== 'linux')(
   'a cluster of five bears a kill, serves Redis and its own clients, and stops',
   async () => {
     const cluster = call('cluster', 'start', '--nodes', String(NODES));
-    await cluster.says('The cluster runs.');
+    await cluster.says('The cluster is running.');
     // The suggested command kills n1.
     const { redisListen } = defaultNode(2);
     const redis = new Redis(Number(redisListen.split(':')[1]));

@@ -25,7 +25,7 @@ async function startInstalled(
   const installed = new Installation(join(scene.folder, 'lib/dcache'));
   await installed.install(source);
   const cluster = scene.spawn('cluster start', ['cluster', 'start'], {}, installed.program);
-  await cluster.says('The cluster runs.');
+  await cluster.says('The cluster is running.');
   await scene.client().mset(KEYS.map((key, i) => [key, VALUES[i] ?? '']));
   return { installed, cluster };
 }

@@ -27,14 +27,16 @@ beforeAll(async () => {
 afterAll(() => authority.remove());
 
 test('one that is for servers only is none for a node, which is a client of the others, too', () => {
-  expect(flawOf(FOR_SERVERS_ONLY, Date.now())).toMatch(/^is for another purpose: nodes need one for servers and/);
+  expect(flawOf(FOR_SERVERS_ONLY, Date.now())).toMatch(
+    /^has the wrong key usage: node certificates need both server and/,
+  );
 });
 
 test('one is good from its first day to its last', async () => {
   const { cert } = await authority.sign('n1', { isNode: true, days: 1 });
   const now = Date.now();
   expect([-100, 0, 2].map((days) => flawOf(cert, now + days * 86_400_000))).toEqual([
-    'is not valid yet; look at the clocks',
+    'is not valid yet; check the clocks',
     undefined,
     'has expired',
   ]);
@@ -67,9 +69,9 @@ describe('between two nodes, one of which has an expired one', () => {
 
   test('both say which, and why', async () => {
     const [good, old] = await Promise.all([node('n1', 50), node('n2', -1)]);
-    expect(await greet(old, good)).toMatch(/ it refuses the certificate of this end, which has expired$/);
+    expect(await greet(old, good)).toMatch(/ it rejects the client certificate, which has expired$/);
     expect(lines).toEqual(['a connection was refused: the certificate of n2 has expired']);
-    expect(await greet(good, old)).toMatch(/ no safe connection: its certificate has expired$/);
+    expect(await greet(good, old)).toMatch(/ the TLS handshake failed: its certificate has expired$/);
     for (const one of [good, old]) one.close();
   });
 });

@@ -21,7 +21,7 @@ import type { Identity } from '../../src/service/access.js';
 import { NULL_LOGGER } from '../../src/base/log.js';
 import { TestAuthority } from '../support/certificates.js';
 
-const PROTOCOL: PortProtocol = { protocols: [], refusal: 'this port wants TLS' };
+const PROTOCOL: PortProtocol = { protocols: [], refusal: 'this port requires TLS' };
 
 let authority: TestAuthority;
 let strangers: TestAuthority;
@@ -124,7 +124,7 @@ describe('a port for nodes that share a secret', () => {
     const port = await open(security(options('s1', SECRET)).guardNodes(PROTOCOL));
     const other = security(options('s2', `${SECRET}!`));
     expect(await ask(other.dialer, port)).toMatch(/^error|^closed/);
-    expect(await ask(PLAIN, port)).toBe('this port wants TLS');
+    expect(await ask(PLAIN, port)).toBe('this port requires TLS');
     const node = await authority.sign('n1', { isNode: true });
     expect(await ask(clientDialer({ tls: { ...node, ca: authority.caText } }), port)).toMatch(/^error|^closed/);
     expect(refused).toContain('plain');
@@ -160,7 +160,7 @@ describe('a port with certificates', () => {
     expect(await ask(nodes.dialer, port)).toBe('proven n1');
     expect(await ask(client({ ca, ...(await authority.sign('shop')) }), port)).toBe('no shop');
     expect(await ask(client({ ca }), port)).toBe('no -');
-    expect(await ask(PLAIN, port)).toBe('this port wants TLS');
+    expect(await ask(PLAIN, port)).toBe('this port requires TLS');
   });
 
   test('takes nodes only where nobody else has business', async () => {
@@ -196,7 +196,7 @@ describe('a port with certificates', () => {
     const options = (hasOwnAuthority: boolean): SecurityOptions => {
       return { takesPlain: false, clients: files, nodes: { by: 'certificate', files, hasOwnAuthority } };
     };
-    expect(() => security(options(false))).toThrow(/shop\.pem is no certificate of a node: .* dcache-node/);
+    expect(() => security(options(false))).toThrow(/shop\.pem is not a node certificate: .* dcache-node/);
     expect(security(options(true)).daysLeft(Date.now())).toBeGreaterThan(0);
   });
 

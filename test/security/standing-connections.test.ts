@@ -80,8 +80,8 @@ describe('while a node does not know yet which users there are', () => {
   });
 
   test.each([
-    ['there are some', async () => [await shop()]],
-    ['there are none', () => Promise.resolve([])],
+    ['there are users', async () => [await shop()]],
+    ['there are no users', () => Promise.resolve([])],
   ])('so does a program that names itself: %s', async (_, users) => {
     const access = newAccess();
     const asked = (await programAt(access)).get('a');

@@ -113,5 +113,5 @@ describe('with several at work on one key', () => {
 
 test('a transaction is refused, with the way out', async () => {
   const request = { type: 'transaction', key: KEY, unchanged: [], requests: [setTo('1')] } as const;
-  await expect(run(askOf(newStore()), request)).rejects.toThrow('dcache cluster status names those that are older');
+  await expect(run(askOf(newStore()), request)).rejects.toThrow('dcache cluster status lists the older nodes');
 });

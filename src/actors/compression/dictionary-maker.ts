@@ -131,7 +131,7 @@ export class DictionaryMaker {
       const kept = { values: values.length, keptPercent: Math.round(share * 100) };
       logger.info(
         { ...kept, bytes: dictionary.length },
-        isBetter ? 'values get a new dictionary' : 'no new dictionary',
+        isBetter ? 'trained a new compression dictionary' : 'keeping the current compression dictionary',
       );
       if (!isBetter) return;
       this.nextTrialMs = scheduler.nowMs() + timings.renewMs;
@@ -139,7 +139,7 @@ export class DictionaryMaker {
       this.deps.propose({ type: 'open-dictionary', number: now.next, bytes: dictionary });
     } catch (error) {
       // Values stay as they are, and another try comes.
-      logger.warn(errorFields(error), 'no dictionary could be made');
+      logger.warn(errorFields(error), 'training a compression dictionary failed');
     } finally {
       this.isTrying = false;
     }

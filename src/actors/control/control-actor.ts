@@ -148,7 +148,7 @@ export class ControlActor implements PeerHandler {
         this.identity.takePlace(place);
         this.deps.logger.info(
           { raftId: place.raftId },
-          place.type === 'found' ? 'founding a cluster' : 'joined the cluster',
+          place.type === 'found' ? 'bootstrapping a new cluster' : 'joined the cluster',
         );
         this.participate();
       },
@@ -393,8 +393,8 @@ export class ControlActor implements PeerHandler {
   private onMainHangs(hangs: boolean): void {
     const { logger } = this.deps;
     const { hangMs } = this.options.timings;
-    if (!hangs) logger.info({}, 'the main thread runs again');
-    else logger.error({ hangMs }, 'the main thread hangs: this node falls silent');
+    if (!hangs) logger.info({}, 'the main thread is responsive again');
+    else logger.error({ hangMs }, 'the main thread hangs: this node stops sending messages to its peers');
     if (hangs) this.handOverLeadership();
   }
 

@@ -221,7 +221,7 @@ export class Participant {
     const losses = this.ecc?.losses;
     if (losses !== undefined) return losses;
     if (this.ecc !== undefined) throw notTakenOver();
-    const message = 'losses are declared in ecc mode; in raft mode a majority of the disks decides';
+    const message = 'data loss can be declared only in ecc mode; in raft mode a majority of the disks decides';
     throw new DcacheError('INVALID_ARGUMENT', message);
   }
 
@@ -340,11 +340,11 @@ export class Participant {
 
 /** Somebody else may answer. */
 export function notLeading(): DcacheError {
-  return new DcacheError('NO_LEADER', 'this node does not lead the cluster; ask the leader');
+  return new DcacheError('NO_LEADER', 'this node is not the leader; send the request to the leader');
 }
 
 function notTakenOver(): DcacheError {
-  return new DcacheError('NO_LEADER', 'the new leader has not taken over yet; try again in a moment');
+  return new DcacheError('NO_LEADER', 'the new leader is not ready yet; try again in a moment');
 }
 
 /**

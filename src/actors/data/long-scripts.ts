@@ -30,7 +30,7 @@ export function tooManyChanges(count: number): DcacheError | undefined {
   if (count <= most) return undefined;
   return new DcacheError(
     'INVALID_ARGUMENT',
-    `the script makes ${count} changes, at most ${most} are allowed in ecc mode: do it in parts`,
+    `the script makes ${count} changes, and ecc mode allows at most ${most}: split it into smaller calls`,
   );
 }
 

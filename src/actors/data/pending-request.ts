@@ -207,9 +207,9 @@ export class PendingRequests implements Among {
   ): PendingRequest<Request> | undefined {
     const bytes = requestBytes(request);
     if (this.open.size >= LIMITS.maxRequestsInFlight || this.openBytes + bytes > LIMITS.maxRequestBytesInFlight) {
-      const inProgress = `this node works on ${this.open.size} requests of ${this.openBytes} bytes`;
+      const inProgress = `this node has ${this.open.size} requests of ${this.openBytes} bytes in flight`;
       const limits = `its limits are ${LIMITS.maxRequestsInFlight} and ${LIMITS.maxRequestBytesInFlight}`;
-      caller.onFailure(new DcacheError('OVERLOADED', `${inProgress}, ${limits}; send again a little later`));
+      caller.onFailure(new DcacheError('OVERLOADED', `${inProgress}, ${limits}; retry shortly`));
       return undefined;
     }
     const pending = pendingOf(request, caller);

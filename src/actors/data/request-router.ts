@@ -64,7 +64,7 @@ export abstract class RequestRouter<Parts extends RequestRouterDeps> {
   ask(request: KvRequest, timeoutMs: number, forwarded: boolean, caller: Caller): void {
     if (this.draining) return caller.onFailure(stopping());
     if (this.outOfService !== undefined) {
-      return caller.onFailure(new DcacheError('NO_LEADER', `${this.outOfService}; ask another node`));
+      return caller.onFailure(new DcacheError('NO_LEADER', `${this.outOfService}; try another node`));
     }
     const pending = this.pending.accept(request, timeoutMs, forwarded, caller);
     if (pending !== undefined) this.route(pending);
@@ -82,7 +82,7 @@ export abstract class RequestRouter<Parts extends RequestRouterDeps> {
     this.draining = true;
     this.pending.failAll((pending) =>
       pending.mayHaveApplied && isWrite(pending.request)
-        ? new DcacheError('OUTCOME_UNKNOWN', 'this node stopped while the write was under way')
+        ? new DcacheError('OUTCOME_UNKNOWN', 'this node stopped while the write was in flight')
         : stopping(),
     );
   }
@@ -129,16 +129,17 @@ export abstract class RequestRouter<Parts extends RequestRouterDeps> {
   private deadlineError({ request, mayHaveApplied, timeoutMs }: PendingRequest): DcacheError {
     const unserved = mayHaveApplied || this.notServing === undefined ? undefined : this.unserved;
     if (unserved !== undefined) return unserved;
-    const waited = `no answer within ${timeoutMs} ms`;
-    if (!isWrite(request)) return new DcacheError('DEADLINE_EXCEEDED', `${waited}; nothing was changed, read again`);
-    if (!mayHaveApplied) return new DcacheError('NO_LEADER', `${waited}; the write is definitely not done`);
-    const told = `${waited}; the write may or may not be done: read the key to find out`;
+    const waited = `no reply within ${timeoutMs} ms`;
+    if (!isWrite(request))
+      return new DcacheError('DEADLINE_EXCEEDED', `${waited}; nothing was changed, retry the read`);
+    if (!mayHaveApplied) return new DcacheError('NO_LEADER', `${waited}; the write was not applied`);
+    const told = `${waited}; the write may or may not have been applied: read the key to find out`;
     return new DcacheError('DEADLINE_EXCEEDED', told);
   }
 }
 
 function stopping(): DcacheError {
-  return new DcacheError('SHUTTING_DOWN', 'this node is stopping; ask another one');
+  return new DcacheError('SHUTTING_DOWN', 'this node is stopping; try another node');
 }
 
 const FIRST_MS = 2;
@@ -170,17 +171,18 @@ export function lacksNodes(view: ClusterView): boolean {
 
 /** Why there is nobody to lead a request to. @param obstacle what keeps this node from taking part, if something does. */
 export function noLeaderError(view: ClusterView, obstacle: string | undefined): DcacheError {
-  if (obstacle !== undefined) return new DcacheError('NO_LEADER', `this node cannot take part: ${obstacle}`);
+  if (obstacle !== undefined) return new DcacheError('NO_LEADER', `this node cannot participate: ${obstacle}`);
   if (view.role === 'removed') {
-    return new DcacheError('SHUTTING_DOWN', 'this node was removed from the cluster; ask another one');
+    return new DcacheError('SHUTTING_DOWN', 'this node was removed from the cluster; try another node');
   }
   if (isJoining(view)) {
-    return new DcacheError('NO_LEADER', 'this node is joining the cluster; ask another one, or again in a moment');
+    return new DcacheError('NO_LEADER', 'this node is joining the cluster; try another node, or try again in a moment');
   }
   if (lacksNodes(view)) {
     return new DcacheError(
       'NOT_ENOUGH_NODES',
-      `${describeShortage(view)}; not up: ${view.missing.join(', ')}. Start one with the command that \`dcache cluster recover\` shows`,
+      `${describeShortage(view)}; down: ${view.missing.join(', ')}. Start one with the command that \`dcache ` +
+        'cluster recover` shows',
     );
   }
   return new DcacheError(

@@ -33,7 +33,7 @@ export async function writeSnapshot(snapshot: SnapshotToWrite): Promise<void> {
       throw error;
     }
   } catch (error) {
-    logger.error({ index, ...errorFields(error) }, 'a snapshot could not be written; the log goes on growing');
+    logger.error({ index, ...errorFields(error) }, 'a snapshot could not be written; the log keeps growing');
     if (!isStopped()) onWritten(undefined);
   }
 }

@@ -234,11 +234,11 @@ export function noPrimaryError(knowledge: Knowledge, partition: PartitionName | 
   if (view === undefined) return new DcacheError('NO_LEADER', 'this node is starting; try again in a moment');
   if (obstacle !== undefined || lacksNodes(view) || view.role === 'removed') return noLeaderError(view, obstacle);
   if (map.groups.length === 0) {
-    const told = `${view.up} of ${view.size} nodes up, the cluster is being set up`;
+    const told = `${view.up} of ${view.size} nodes up, the cluster is initializing`;
     return new DcacheError('NO_LEADER', `${told}; try again in a moment`);
   }
   const what = partition === undefined ? 'a partition' : `partition ${partition.group}.${partition.position}`;
-  return new DcacheError('NO_LEADER', `${what} has no primary that serves at the moment; try again in a moment`);
+  return new DcacheError('NO_LEADER', `${what} has no active primary; try again in a moment`);
 }
 
 const NUMBER_BYTES = 2;
@@ -312,7 +312,10 @@ function openPosition(position: Uint8Array, partitions: number): { partition: nu
   const [high = 0, low = 0] = position;
   const partition = high * 256 + low;
   if (position.length < NUMBER_BYTES || partition >= partitions) {
-    throw new DcacheError('INVALID_ARGUMENT', 'the cursor is not one of this cluster; begin again with an empty one');
+    throw new DcacheError(
+      'INVALID_ARGUMENT',
+      'the cursor does not belong to this cluster; restart the scan with an empty cursor',
+    );
   }
   return { partition, cursor: position.subarray(NUMBER_BYTES) };
 }

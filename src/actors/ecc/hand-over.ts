@@ -61,13 +61,13 @@ export class HandOver {
     if (this.deps.isStuck?.() === true || [...this.deps.services()].every(({ isDrained }) => isDrained)) {
       this.hasLetGo = true;
       replica.letGo(epoch);
-      logger.info({ group, epoch, drainMs }, 'let go of a group as planned');
+      logger.info({ group, epoch, drainMs }, 'handed over a group');
       return true;
     }
     if (drainMs < PATIENCE_MS) return false;
     logger.warn(
       { group, epoch, drainMs },
-      'a planned hand-over takes too long: the group is served until it is asked for again',
+      'a graceful handover timed out: this node serves the group until the next request for it',
     );
     return this.end();
   }

@@ -247,7 +247,7 @@ export class LocalGroup implements GroupPort {
       monotonicMs: () => scheduler.nowMs(),
       mayLogOffset: () => this.deps.clusterVersion() >= CLOCK_OFFSET_CLUSTER_VERSION,
     });
-    logger.info({ group: this.id, position }, 'leads a partition');
+    logger.info({ group: this.id, position }, 'became primary of a partition');
     const store = this.replica.state(position)?.store;
     if (store !== undefined) store.onDamaged = (stripe) => this.onDamaged(position, stripe);
     return new PartitionService({
@@ -307,7 +307,7 @@ export class LocalGroup implements GroupPort {
   /** A segment here was not what was sealed, and has been dropped. Whoever needs it has it rebuilt, and the scrub if nobody does. */
   private onDamaged(position: number, stripe: number): void {
     const { logger, scheduler } = this.deps;
-    logger.warn({ group: this.id, position, stripe }, 'a segment is damaged');
+    logger.warn({ group: this.id, position, stripe }, 'a segment is corrupt');
     scheduler.nextIteration(() => this.deps.suspect(this.id, stripe));
   }
 

@@ -80,14 +80,14 @@ export class UnavailableGroups {
 
 function errorOf({ group, over, silent, isLost }: UnavailableGroup): DcacheError {
   if (isLost) {
-    const gone = `${listed(over)} cannot come back with what ${over.length === 1 ? 'it' : 'they'} held`;
-    const wayOut = '`dcache cluster recover --accept-data-loss` says what can be kept, and goes on without the rest';
+    const gone = `${listed(over)} cannot recover the data that ${over.length === 1 ? 'it' : 'they'} held`;
+    const wayOut = '`dcache cluster recover --accept-data-loss` shows what can be kept, and continues without the rest';
     const first = silent.length === 0 ? '' : `start ${listed(silent)} first if you can; `;
-    const what = `group ${group} has lost more than its parity can bear: ${gone}`;
+    const what = `group ${group} has lost more shards than its parity tolerates: ${gone}`;
     return new DcacheError('DATA_LOSS', `${what}; ${first}${wayOut}`);
   }
-  const waits = `group ${group} waits for ${listed(silent)}: too few nodes that are in sync there are up`;
-  return new DcacheError('NOT_ENOUGH_NODES', `${waits}; start what is missing`);
+  const waits = `group ${group} is waiting for ${listed(silent)}: too few of its in-sync nodes are up`;
+  return new DcacheError('NOT_ENOUGH_NODES', `${waits}; start the missing nodes`);
 }
 
 /** "n1, n2 and n3" */

@@ -292,8 +292,7 @@ export class Router extends RequestRouter<RouterDeps> {
     }
     const address = this.leaderAddress();
     if (address === undefined) this.park(pending);
-    else if (pending.forwarded)
-      pending.failed(new DcacheError('NO_LEADER', 'this node does not lead the cluster any more'));
+    else if (pending.forwarded) pending.failed(new DcacheError('NO_LEADER', 'this node is no longer the leader'));
     else this.forward(pending, address);
   }
 
@@ -312,7 +311,7 @@ export class Router extends RequestRouter<RouterDeps> {
     } catch (error) {
       const failure = asDcacheError(error);
       if (removed === 0) return pending.failed(failure);
-      const told = `${removed} keys are removed, others may be left (${failure.message}); flush again`;
+      const told = `${removed} keys were removed, others may remain (${failure.message}); flush again`;
       pending.failed(new DcacheError('OUTCOME_UNKNOWN', told, { cause: failure }));
     }
   }

@@ -190,7 +190,7 @@ export class WritePath {
       write.failed(
         new DcacheError(
           'OVERLOADED',
-          `more than ${LIMITS.maxUncommittedBytes} bytes of writes wait to be replicated; send again a little later`,
+          `more than ${LIMITS.maxUncommittedBytes} bytes of writes are waiting for replication; retry shortly`,
         ),
       );
     }
@@ -218,7 +218,7 @@ export class WritePath {
       this.awaited.delete(at);
       for (const { step } of entries) if (step?.type === 'piece') this.onPieceApplied(step, false, undefined);
       for (const write of entries.flatMap(({ writes }) => writes)) {
-        write.failed(new DcacheError('OUTCOME_UNKNOWN', 'this node fell behind while the write was under way'));
+        write.failed(new DcacheError('OUTCOME_UNKNOWN', 'this node fell behind while the write was in flight'));
       }
     }
   }
@@ -252,5 +252,5 @@ function proposedBy(step: UploadStep): Proposed {
 }
 
 function lostLeadership(): DcacheError {
-  return new DcacheError('NO_LEADER', 'leadership moved on before the write was replicated; it is definitely not done');
+  return new DcacheError('NO_LEADER', 'the leader changed before the write was replicated; it was not applied');
 }

@@ -76,7 +76,10 @@ export class BackgroundRebuild {
       (error: unknown) => {
         this.isRunning = false;
         this.pauseBefore(position, number);
-        logger.warn({ group, position, number, ...errorFields(asDcacheError(error)) }, 'a segment is not rebuilt yet');
+        logger.warn(
+          { group, position, number, ...errorFields(asDcacheError(error)) },
+          'a segment could not be rebuilt yet',
+        );
       },
     );
   }

@@ -158,15 +158,15 @@ export class DegradedReads implements SegmentRebuilder {
     for (;;) {
       const segment = this.missing(position, number);
       if (segment === undefined) return;
-      if (questions.isStopped) throw new DcacheError('SHUTTING_DOWN', 'this node is stopping; ask another one');
+      if (questions.isStopped) throw new DcacheError('SHUTTING_DOWN', 'this node is stopping; try another node');
       if ((await this.ask(position, segment, priority)) === 'done') return;
       const hopeless = this.deps.hopeless?.();
       if (hopeless !== undefined) throw hopeless;
       if (scheduler.nowMs() - startedAtMs >= GIVE_UP_MS) {
         this.deps.onGivenUp?.(position, segment);
-        const told = `the ${questions.members + 1} nodes of group ${group} that are in sync have too little of stripe ${number}`;
-        const wayOut = 'if it stays so, `dcache cluster recover --explain` says what can be done';
-        throw new DcacheError('ECC_UNDECODABLE', `${told}, or it is damaged; try again in a moment, and ${wayOut}`);
+        const told = `the ${questions.members + 1} in-sync nodes of group ${group} have too few shards of stripe ${number}`;
+        const wayOut = 'if this persists, `dcache cluster recover --explain` shows what to do';
+        throw new DcacheError('ECC_UNDECODABLE', `${told}, or it is corrupt; try again in a moment, and ${wayOut}`);
       }
     }
   }

@@ -97,7 +97,7 @@ export class LossSweep {
     this.isRunning = true;
     this.round(group)
       .catch((error: unknown) =>
-        logger.warn({ group: group.id, ...errorFields(error) }, 'a look for lost segments failed'),
+        logger.warn({ group: group.id, ...errorFields(error) }, 'a scan for lost segments failed'),
       )
       .finally(() => {
         this.isRunning = false;
@@ -176,7 +176,7 @@ export class LossSweep {
     primary.change(() => primary.store.lose(lost));
     this.deps.logger.warn(
       { group: group.id, position, segments: lost.length, keys: keysBefore - primary.store.values.keyCount },
-      'gives up segments that nobody can decode any more',
+      'discarding segments that can no longer be decoded',
     );
     this.deps.onLost(lost.length);
   }

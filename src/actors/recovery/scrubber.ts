@@ -146,7 +146,7 @@ export class Scrubber {
     const { progress } = pass;
     if (this.stopped) return progress;
     const isClean = progress.mended + progress.unmended + progress.unchecked === 0;
-    this.deps.logger[isClean ? 'info' : 'warn']({ ...progress }, 'everything here has been scrubbed');
+    this.deps.logger[isClean ? 'info' : 'warn']({ ...progress }, 'scrub completed');
     return progress;
   }
 
@@ -223,7 +223,7 @@ export class Scrubber {
       try {
         bytes = await group.refold(stripe);
       } catch (error) {
-        logger.error({ group: group.group, stripe, ...errorFields(error) }, 'a parity shard could not be folded anew');
+        logger.error({ group: group.group, stripe, ...errorFields(error) }, 'a parity shard could not be recomputed');
       }
       if (bytes === 0) this.refoldAtMs = scheduler.nowMs() + AGAIN_MS / owing.length;
       return bytes;

@@ -77,7 +77,7 @@ export class SegmentSolver {
       const givers = view.giversOf(plan, wanted);
       logger.warn(
         { group, position, stripe: number, plan: plan.name, givers: givers.join(' ') },
-        'a rebuilt segment is wrong: a shard is damaged',
+        'a rebuilt segment failed its checksum: a shard is corrupt',
       );
       this.deps.onWrong(number, givers);
     }

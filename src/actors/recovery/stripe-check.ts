@@ -131,7 +131,7 @@ export class StripeCheck {
     if (table?.maybe(number) !== segment) return 'unchecked';
     if (segment.isRaw) {
       if (hashBytes(segment.bytes, segment.length, 0) === checksum) return 'right';
-      logger.warn({ group, position, stripe: number }, 'a segment is damaged');
+      logger.warn({ group, position, stripe: number }, 'a segment is corrupt');
       table.dropBytes(number);
       // It was a cache: what is folded is in the parity shards.
       if (replica.parity?.has(position, number, checksum) === true) return 'mended';
@@ -141,11 +141,11 @@ export class StripeCheck {
     } catch (error) {
       logger.error(
         { group, position, stripe: number, ...errorFields(asDcacheError(error)) },
-        'a segment stays damaged',
+        'a corrupt segment could not be repaired',
       );
       return 'unmended';
     }
-    logger.info({ group, position, stripe: number }, 'a damaged segment is rebuilt');
+    logger.info({ group, position, stripe: number }, 'repaired a corrupt segment');
     return 'mended';
   }
 
@@ -174,7 +174,7 @@ export class StripeCheck {
     if (segments.size < contributions.length) return hadWrongResults ? 'unmended' : 'unchecked';
     const shard = parity.shard(stripe);
     if (shard === undefined || this.isCodeOf(shard, segments, parity.parityIndex)) return 'right';
-    logger.warn({ group, stripe, parity: parity.parityIndex }, 'a parity shard is wrong: it is made anew');
+    logger.warn({ group, stripe, parity: parity.parityIndex }, 'a parity shard is corrupt: recomputing it');
     replica.resetShard(stripe);
     for (const { position, checksum } of contributions) {
       const bytes = segments.get(position);

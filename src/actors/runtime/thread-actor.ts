@@ -94,7 +94,7 @@ export class ThreadActor<A, Event = never> {
     this.worker = new Worker(entry, { workerData, transferList: [theirs], name, resourceLimits });
     this.worker.once('error', (error) => this.afterLastMessages(asThrown(error)));
     this.worker.once('exit', (code) => {
-      this.afterLastMessages(new DcacheError('INTERNAL', `the thread of ${name} ended with exit code ${code}`));
+      this.afterLastMessages(new DcacheError('INTERNAL', `the thread of ${name} exited with code ${code}`));
     });
     ours.on('messageerror', (error: Error) => this.onEnded(error));
     this.host = wrap<ThreadHost>(sharedEndpoint(ours, isThreadPost, (message) => this.onPost(message)));
@@ -160,7 +160,7 @@ export class ThreadActor<A, Event = never> {
     return new Promise((resolve, reject) => {
       const { name, weigh } = this.deps;
       if (this.state !== 'running') {
-        throw new DcacheError('SHUTTING_DOWN', `${name} is ${this.state} and takes no messages; ask another node`);
+        throw new DcacheError('SHUTTING_DOWN', `${name} is ${this.state} and accepts no messages; try another node`);
       }
       const call = { method, weight: this.mailbox.admit(weigh?.(method, args) ?? 0), reject };
       this.pending.add(call);
@@ -186,7 +186,7 @@ export class ThreadActor<A, Event = never> {
     } catch (cause) {
       // All that Comlink itself rejects with: the host catches what the actor throws.
       const reason = reasonOf(cause);
-      const what = `an argument or the answer of ${method} cannot go to another thread: ${reason}; send plain data`;
+      const what = `an argument or the result of ${method} cannot be sent to another thread: ${reason}; send plain data`;
       throw new DcacheError('INTERNAL', what, { cause });
     }
     if (reply.type === 'refusal') throw decodeError(reply.error);
@@ -230,7 +230,7 @@ export class ThreadActor<A, Event = never> {
     }
     if (state !== 'running') return;
     this.end('failed', cause);
-    deps.onFailure(this.describe(cause, 'failed and takes the node down'));
+    deps.onFailure(this.describe(cause, 'failed, so the node stops'));
   }
 
   private async disposeAndEnd(): Promise<void> {
@@ -241,7 +241,7 @@ export class ThreadActor<A, Event = never> {
       this.state = 'stopping';
       await new Promise<unknown>((resolve, reject) => {
         this.onEndedEarly = reject;
-        timer = setTimeout(() => reject(new DcacheError('INTERNAL', `no end within ${drainMs} ms`)), drainMs);
+        timer = setTimeout(() => reject(new DcacheError('INTERNAL', `it did not stop within ${drainMs} ms`)), drainMs);
         this.ask('dispose', () => this.host.dispose()).then(resolve, reject);
       });
     } catch (error) {
@@ -320,10 +320,12 @@ export class Mailbox {
   admit(payloadBytes: number): number {
     const weight = payloadBytes + MESSAGE_OVERHEAD_BYTES;
     if (this.messages >= this.maxMessages) {
-      throw this.full(`${this.maxMessages} messages wait for an answer, which is its limit`);
+      throw this.full(`${this.maxMessages} messages are pending, which is its limit`);
     }
     if (this.bytes + weight > this.maxBytes) {
-      throw this.full(`${this.bytes} bytes wait and ${weight} more would pass its limit of ${this.maxBytes} bytes`);
+      throw this.full(
+        `${this.bytes} bytes are pending and ${weight} more would exceed its limit of ${this.maxBytes} bytes`,
+      );
     }
     this.messages += 1;
     this.bytes += weight;

@@ -43,7 +43,8 @@ export class LinkProxies implements ClusterNetwork {
     if (process.platform === 'linux') return;
     throw new DcacheError(
       'INVALID_ARGUMENT',
-      `--cut works on Linux only, this is ${process.platform}: it takes addresses of their own for the nodes, and /proc. --pause works here`,
+      `--cut works only on Linux, not on ${process.platform}: it needs a loopback address for each node, and ` +
+        '/proc. Use --pause instead',
     );
   }
 

@@ -52,7 +52,7 @@ export class NodeProcess {
         resolve(this.end);
       };
       child.once('exit', (code, signal) =>
-        onEnd(signal === null ? `has ended with exit code ${code}` : `was ended by ${signal}`),
+        onEnd(signal === null ? `exited with code ${code}` : `was killed by ${signal}`),
       );
       child.once('error', (error) => onEnd(`could not be started: ${error.message}`));
     });

@@ -112,7 +112,10 @@ export class SpawnedCluster {
   /** Throws INVALID_ARGUMENT when the cluster was started without one. */
   get network(): ClusterNetwork {
     if (this.givenNetwork === undefined)
-      throw new DcacheError('INVALID_ARGUMENT', 'links between the nodes of this cluster cannot be disturbed');
+      throw new DcacheError(
+        'INVALID_ARGUMENT',
+        'the links between the nodes of this cluster do not support fault injection',
+      );
     return this.givenNetwork;
   }
 
@@ -172,7 +175,7 @@ export class SpawnedCluster {
       signal?.throwIfAborted();
       const dead = [...this.processes.values()].find(({ running }) => !running);
       if (dead !== undefined)
-        throw new DcacheError('CONFIG_INVALID', `${dead.name} ${await dead.ended}. It said last:\n${dead.tail()}`);
+        throw new DcacheError('CONFIG_INVALID', `${dead.name} ${await dead.ended}. Its last output:\n${dead.tail()}`);
       const report = await this.report();
       if (
         report !== undefined &&
@@ -183,7 +186,7 @@ export class SpawnedCluster {
       before = report;
       if (performance.now() > deadlineMs) {
         const tails = [...this.processes.values()].map((node) => `${node.name}: ${node.tail()}`).join('\n');
-        throw new DcacheError('NO_LEADER', `the cluster is not whole after ${timeoutMs / 1000} s:\n${tails}`);
+        throw new DcacheError('NO_LEADER', `the cluster is not fully redundant after ${timeoutMs / 1000} s:\n${tails}`);
       }
       await new Promise((resolve) => setTimeout(resolve, POLL_MS));
     }

@@ -15,9 +15,9 @@ export function parseSystems(text: string): SystemName[] {
   if (unknown !== undefined)
     throw new DcacheError(
       'INVALID_ARGUMENT',
-      `--only names "${unknown}"; it takes ${SYSTEMS.join(', ')}, with commas between them`,
+      `--only has the unknown system "${unknown}"; use a comma-separated list of ${SYSTEMS.join(', ')}`,
     );
   const wanted = SYSTEMS.filter((system) => names.includes(system));
-  if (wanted.length < 2) throw new DcacheError('INVALID_ARGUMENT', '--only names one system; it takes two to compare');
+  if (wanted.length < 2) throw new DcacheError('INVALID_ARGUMENT', '--only names one system; a comparison needs two');
   return wanted;
 }

@@ -63,14 +63,15 @@ export interface DemoResult extends DemoMemory {
  * @param values 1 or more.
  */
 export async function runDemo(values: number, events: DemoEvents, signal: AbortSignal): Promise<DemoResult> {
-  events.onChapter('Five nodes start, real processes on this machine');
+  events.onChapter('Starting five nodes as separate processes on this machine');
   const cluster = await SpawnedCluster.start(resolveShape({ mode: 'ecc', ...CODE }), { signal });
   // Every key has one writer, so that a write may be sent again.
   const options = { codec: bufferCodec, timeoutMs: TIMEOUT_MS, retryUnknownWrites: true };
   const client = new DcacheClient({ endpoints: cluster.endpoints, ...options });
   try {
     events.onFact(
-      `They are a cluster of RS(${CODE.k},${CODE.m}): any ${CODE.k} of the ${CODE.k + CODE.m} serve and rebuild everything.`,
+      `They form an RS(${CODE.k},${CODE.m}) cluster: any ${CODE.k} of the ${CODE.k + CODE.m} nodes can serve ` +
+        'and rebuild all data.',
     );
     return await new Story(cluster, client, events, signal).tell(values);
   } finally {
@@ -97,31 +98,33 @@ class Story {
     const { events } = this;
     const more = Math.max(1, Math.floor(values / 10));
 
-    events.onChapter(`${count(values)} values of ${VALUE_BYTES} bytes are set`);
+    events.onChapter(`Writing ${count(values)} values of ${VALUE_BYTES} bytes`);
     await this.write(0, values);
     const memory = await this.memory(values);
     events.onLoaded(memory);
 
-    events.onChapter(`${VICTIMS.join(' and ')} are killed (kill -9), memory and all`);
+    events.onChapter(`Killing ${VICTIMS.join(' and ')} (kill -9), which destroys their memory`);
     const stallMs = await this.killVictims(Math.min(PROBED, values));
-    events.onFact(`After ${(stallMs / 1000).toFixed(1)} s the other three answer for every key.`);
+    events.onFact(`After ${(stallMs / 1000).toFixed(1)} s the other three nodes serve every key.`);
 
-    events.onChapter('Every value is read back and compared, with two of five nodes gone');
+    events.onChapter('Reading and verifying every value with two of five nodes down');
     await this.verify(values);
     events.onFact(
-      `All ${count(values)} are there. What the dead nodes held was computed from the parity on the others.`,
+      `All ${count(values)} values are intact. The data of the dead nodes was rebuilt from the parity on the others.`,
     );
 
-    events.onChapter(`${count(more)} more are set meanwhile`);
+    events.onChapter(`Writing ${count(more)} more values in the meantime`);
     await this.write(values, values + more);
 
-    events.onChapter(`${VICTIMS.join(' and ')} start again, empty, and refill from the others`);
+    events.onChapter(`Restarting ${VICTIMS.join(' and ')}, which resync from the other nodes`);
     const recoveryMs = await this.recover();
-    events.onFact(`After ${(recoveryMs / 1000).toFixed(1)} s every node holds all it has to: any two may fail again.`);
+    events.onFact(
+      `After ${(recoveryMs / 1000).toFixed(1)} s the cluster is fully redundant: it tolerates two failures again.`,
+    );
 
-    events.onChapter('Every value is read and compared once more');
+    events.onChapter('Reading and verifying every value again');
     await this.verify(values + more);
-    events.onFact(`All ${count(values + more)} are there. Nothing was lost.`);
+    events.onFact(`All ${count(values + more)} values are intact. Nothing was lost.`);
 
     const nodes = this.cluster.nodeIds.length;
     const verified = values + more;
@@ -165,11 +168,7 @@ class Story {
     const startedAtMs = performance.now();
     const onProgress = (done: number): void => {
       const perSecond = (done * 1000) / (performance.now() - startedAtMs);
-      this.events.onProgress(
-        done,
-        total,
-        `${count(done)} of ${count(total)}, ${count(Math.round(perSecond))} a second`,
-      );
+      this.events.onProgress(done, total, `${count(done)} of ${count(total)}, ${count(Math.round(perSecond))}/s`);
     };
     return inBatches(total, ENTRY_BYTES, { signal: this.signal, onProgress }, work);
   }
@@ -208,12 +207,12 @@ class Story {
       const report = await this.cluster.report();
       const elapsedMs = performance.now() - startedAtMs;
       const { inSync, places } = shardCountsOf(report);
-      if (places > 0) this.events.onProgress(inSync, places, `${inSync} of ${places} places in sync`);
+      if (places > 0) this.events.onProgress(inSync, places, `${inSync} of ${places} shard positions in sync`);
       if (isFullyRedundant(report)) return elapsedMs;
       if (elapsedMs > RECOVERY_TIMEOUT_MS)
         throw new DcacheError(
           'NOT_ENOUGH_NODES',
-          `the cluster is not whole ${RECOVERY_TIMEOUT_MS / 1000} s after the restart; please report it`,
+          `the cluster is not fully redundant ${RECOVERY_TIMEOUT_MS / 1000} s after the restart; please report it`,
         );
     }
   }

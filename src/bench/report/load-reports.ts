@@ -17,12 +17,13 @@ export async function loadReports(files: readonly string[]): Promise<ReportFile[
 async function textOf(file: string): Promise<string> {
   try {
     const found = await stat(file);
-    if (!found.isFile()) throw new DcacheError('INVALID_ARGUMENT', `${file} is no file; name the files themselves`);
+    if (!found.isFile())
+      throw new DcacheError('INVALID_ARGUMENT', `${file} is not a file; pass the report files themselves`);
     const { size } = found;
     if (size > MAX_FILE_BYTES)
       throw new DcacheError(
         'INVALID_ARGUMENT',
-        `${file} has ${size} bytes; a report has at most ${MAX_FILE_BYTES}, make one with a longer --window`,
+        `${file} has ${size} bytes, and the limit for a report is ${MAX_FILE_BYTES}; record it with a longer --window`,
       );
     return await readFile(file, 'utf8');
   } catch (error) {

@@ -4,7 +4,7 @@ import { presentResident } from '../../reports/resident.js';
 import { ratioOf } from '../measure/statistics.js';
 import type { ComparedRound, ComparedSystem, CompareReport } from './compare-report.js';
 
-export const RATIO_COLUMNS = ['a second', 'p50', 'p99', 'CPU each', 'bytes an entry'] as const;
+export const RATIO_COLUMNS = ['ops/s', 'p50', 'p99', 'CPU per op', 'bytes per entry'] as const;
 
 /** The name of the other system, then a cell for each of the columns. */
 export function ratioRows({ systems }: Pick<CompareReport, 'systems'>): string[][] {

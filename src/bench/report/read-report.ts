@@ -30,7 +30,7 @@ export function readReport(file: string, text: string): BenchReport {
   try {
     value = JSON.parse(text);
   } catch (error) {
-    throw new DcacheError('INVALID_ARGUMENT', `${file} is not JSON; give files that --output has written`, {
+    throw new DcacheError('INVALID_ARGUMENT', `${file} is not JSON; pass files written by --output`, {
       cause: error,
     });
   }
@@ -46,7 +46,7 @@ export function readReport(file: string, text: string): BenchReport {
     default:
       throw new DcacheError(
         'INVALID_ARGUMENT',
-        `${file} is JSON, but no report; give files that --output of bench run or bench compare has written`,
+        `${file} is JSON, but not a report; pass files written by --output of bench run or bench compare`,
       );
   }
 }
@@ -56,7 +56,7 @@ function checkVersion(file: string, fields: JsonFields, known: number): void {
   if (version !== known)
     throw new DcacheError(
       'INVALID_ARGUMENT',
-      `${file} is of version ${version} of its format, and this dcache reads version ${known}; use the dcache that wrote it`,
+      `${file} has format version ${version}, and this dcache reads version ${known}; use the dcache that wrote it`,
     );
 }
 

@@ -38,7 +38,7 @@ export async function untilReady<T>(
     const value = await condition().catch(() => undefined); // not up yet
     if (value !== undefined) return value;
     if (performance.now() > deadlineMs)
-      throw new DcacheError('UNREACHABLE', `${what} does not answer ${START_TIMEOUT_MS / 1000} s after its start`);
+      throw new DcacheError('UNREACHABLE', `${what} does not respond ${START_TIMEOUT_MS / 1000} s after its start`);
     await new Promise((resolve) => setTimeout(resolve, POLL_MS));
   }
 }
@@ -47,7 +47,8 @@ export async function untilReady<T>(
 export function missingClient(library: string, rival: string, cause: unknown): DcacheError {
   return new DcacheError(
     'CONFIG_INVALID',
-    `to compare with ${rival} the package ${library} is needed, which cannot be loaded: npm install ${library}, or leave ${rival} out with --only`,
+    `a comparison with ${rival} needs the package ${library}, which cannot be loaded: npm install ` +
+      `${library}, or exclude ${rival} with --only`,
     { cause },
   );
 }

@@ -64,7 +64,7 @@ export async function runningTarget(
   if (dumb !== undefined)
     throw new DcacheError(
       'NOT_ENOUGH_NODES',
-      `${dumb.nodeId} does not serve: ${dumb.notServing}; see \`dcache cluster status\``,
+      `${dumb.nodeId} is not serving: ${dumb.notServing}; see \`dcache cluster status\``,
     );
   return {
     description: { kind: 'running', ...describe(shape), proxied: false },
@@ -92,6 +92,7 @@ async function firstReport(endpoints: readonly string[], dialer: Dialer): Promis
   }
   throw new DcacheError(
     'UNREACHABLE',
-    `nobody answers at ${endpoints.join(', ')}; start a cluster with \`dcache cluster start\`, name another one with --endpoints, or let this command start one with --spawn`,
+    `no node is reachable at ${endpoints.join(', ')}; start a cluster with \`dcache cluster start\`, specify ` +
+      'another one with --endpoints, or let this command start one with --spawn',
   );
 }

@@ -8,7 +8,10 @@ export async function untilStopped<T>(work: (signal: AbortSignal) => Promise<T>)
   const stopHandling = handleStopSignals({
     onStop: (signal) =>
       controller.abort(
-        new DcacheError('CANCELLED', `stopped by ${signal}; what was started has been stopped and removed`),
+        new DcacheError(
+          'CANCELLED',
+          `interrupted by ${signal}; all started processes were stopped and their data removed`,
+        ),
       ),
     // The listeners of `exit` terminate the processes that the benchmark has started.
     onForce: () => process.exit(130),

@@ -22,7 +22,7 @@ export function checkValueBytes(valueBytes: number): number {
   if (Number.isInteger(valueBytes) && valueBytes >= 0 && valueBytes <= LIMITS.maxValueBytes) return valueBytes;
   throw new DcacheError(
     'VALUE_TOO_LARGE',
-    `values of ${valueBytes} bytes cannot be kept; it must be a whole number from 0 to ${LIMITS.maxValueBytes}`,
+    `the value size ${valueBytes} is invalid; it must be an integer from 0 to ${LIMITS.maxValueBytes}`,
   );
 }
 

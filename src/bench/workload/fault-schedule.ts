@@ -51,7 +51,8 @@ export function planFaults(flags: FaultFlags, nodeIds: readonly string[], durati
     }
     if (step.atMs > durationMs)
       throw invalid(
-        `--${flagOf(step)} of ${nodesOf(step).join('-')} is for ${step.atMs} ms, but the run is over after ${durationMs} ms; see --duration`,
+        `--${flagOf(step)} of ${nodesOf(step).join('-')} is scheduled at ${step.atMs} ms, but the run ends after ` +
+          `${durationMs} ms; see --duration`,
       );
   }
   steps.sort((a, b) => a.atMs - b.atMs);
@@ -84,20 +85,20 @@ function checkOrder(steps: readonly FaultStep[]): void {
     };
     switch (step.type) {
       case 'kill':
-        if (now === 'down') refuse(`${name} has been killed already; restart it first, or kill another node`);
-        if (now === 'paused') refuse(`${name} is paused then; kill it before or after`);
+        if (now === 'down') refuse(`${name} is already killed; restart it first, or kill another node`);
+        if (now === 'paused') refuse(`${name} is paused at that time; kill it before or after the pause`);
         state.set(key, 'down');
         break;
       case 'restart':
-        if (now !== 'down') refuse(`${name} runs then; kill it first, like --kill ${name}@10s`);
+        if (now !== 'down') refuse(`${name} is running at that time; kill it first, like --kill ${name}@10s`);
         state.delete(key);
         break;
       case 'pause':
-        if (now !== undefined) refuse(`${name} is ${now} then`);
+        if (now !== undefined) refuse(`${name} is ${now} at that time`);
         state.set(key, 'paused');
         break;
       case 'cut':
-        if (now !== undefined) refuse(`${name} is cut already`);
+        if (now !== undefined) refuse(`${name} is already cut`);
         state.set(key, 'cut');
         break;
       case 'resume':
@@ -128,7 +129,7 @@ function parseCut(text: string): FaultStep[] {
   const [, one, other, time, unit, length, lengthUnit] = BETWEEN.exec(text) ?? [];
   if (one === undefined || other === undefined)
     throw invalid(`--cut is "${text}"; it must be NODE-NODE@TIME+LENGTH, like n1-n2@8s+4s`);
-  if (one === other) throw invalid(`--cut is "${text}"; a node cannot be cut off from itself`);
+  if (one === other) throw invalid(`--cut is "${text}"; a node cannot be partitioned from itself`);
   const atMs = toMs(time, unit);
   const between = [one, other] as const;
   return [

@@ -3,9 +3,10 @@ import { BaseCommand } from '../base-command.js';
 import { completionScript, SHELLS, type Shell, type Word, type Words } from '../completion/completion-scripts.js';
 
 export default class Completion extends BaseCommand {
-  static override summary = 'Print a script by which a shell completes commands and flags';
+  static override summary = 'Print a shell completion script';
   static override description =
-    'bash: eval "$(dcache completion bash)" in ~/.bashrc. zsh: eval "$(dcache completion zsh)" in ~/.zshrc, behind compinit. fish: dcache completion fish > ~/.config/fish/completions/dcache.fish';
+    'bash: eval "$(dcache completion bash)" in ~/.bashrc. zsh: eval "$(dcache completion zsh)" in ~/.zshrc, ' +
+    'after compinit. fish: dcache completion fish > ~/.config/fish/completions/dcache.fish';
   static override examples = ['eval "$(<%= config.bin %> completion bash)"'];
   static override args = {
     shell: Args.custom<Shell>({})({ options: [...SHELLS], description: 'the shell', required: true }),

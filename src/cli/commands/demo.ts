@@ -10,12 +10,14 @@ const MAX_VALUES = 10_000_000;
 const BAR = 48;
 
 export default class Demo extends BaseCommand {
-  static override summary = 'Watch a cluster of its own lose two of five nodes and not one value, in about a minute';
+  static override summary = 'Watch a temporary cluster lose two of five nodes without losing data, in about a minute';
   static override description =
-    'Starts five nodes on free ports of this machine, loads values, kills two nodes, reads every value back and compares it, writes more, starts the two again and waits until they are refilled, verifies again. Everything is stopped and removed at the end, also on Ctrl-C. A running cluster is not touched.';
+    'Starts five nodes on free local ports, loads values, kills two nodes, reads and verifies every value, ' +
+    'writes more, restarts the two nodes, waits for their resync, and verifies again. All nodes are stopped ' +
+    'and removed at the end, also on Ctrl-C. An existing cluster is not affected.';
   static override examples = ['<%= config.bin %> demo', '<%= config.bin %> demo --values 10000'];
   static override flags = {
-    values: Flags.integer({ description: 'how many', env: 'DCACHE_VALUES', default: 100_000 }),
+    values: Flags.integer({ description: 'number of values to load', env: 'DCACHE_VALUES', default: 100_000 }),
   };
 
   async run(): Promise<DemoResult> {
@@ -27,7 +29,7 @@ export default class Demo extends BaseCommand {
     const teller = new Teller((line) => this.advise(line), await progressMaker(!this.jsonEnabled()));
     try {
       return await untilStopped((signal) => runDemo(values, teller, signal)).then((result) => {
-        teller.onFact('The nodes are stopped and their data removed. Yours: dcache cluster start');
+        teller.onFact('The nodes are stopped and their data removed. To start your own cluster: dcache cluster start');
         return result;
       });
     } finally {
@@ -67,9 +69,11 @@ class Teller implements DemoEvents {
     const longest = Math.max(heldBytes, replicatedBytes);
     const line = (name: string, bytes: number): string =>
       `${name.padEnd(18)} ${'█'.repeat(Math.max(1, Math.round((bytes / longest) * BAR))).padEnd(BAR)} ${presentBytes(bytes)}`;
-    this.onFact(`Keys and values are ${presentBytes(payloadBytes)}. To bear the loss of any two nodes it takes`);
-    this.onFact(line('dcache, all of it', heldBytes));
-    this.onFact(line(`${copies} plain copies`, replicatedBytes));
+    this.onFact(
+      `Keys and values total ${presentBytes(payloadBytes)}. Memory needed to tolerate the loss of any two nodes:`,
+    );
+    this.onFact(line('dcache, in total', heldBytes));
+    this.onFact(line(`${copies} full copies`, replicatedBytes));
   };
 
   stop(): void {

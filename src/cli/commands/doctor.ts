@@ -17,25 +17,27 @@ import { checkAddons, checkDataFolder, checkLimits, checkNode, checkPorts } from
 import { readMachineLimits } from '../../system/machine-limits.js';
 
 export default class Doctor extends BaseCommand {
-  static override summary = 'Look for what keeps nodes and clients from working, and say how to fix it';
+  static override summary = 'Diagnose problems with nodes and clients, and suggest fixes';
   static override description =
-    'Checks Node, the compiled addons, the data folder, the ports of the default layout, each endpoint, and the clocks and certificates of the nodes. Exit code 1 if there is a problem; warnings are none.';
+    'Checks Node, the native addons, the data directory, the ports of the default layout, each endpoint, and ' +
+    'the clocks and certificates of the nodes. The exit code is 1 if there is a problem; warnings do not ' +
+    'count.';
   static override examples = ['<%= config.bin %> doctor', '<%= config.bin %> doctor --endpoints 10.0.0.1:7101 --json'];
   static override flags = {
     ...connectionFlags,
     timeout: Flags.string({
-      description: 'how long one node may take to answer, like 500ms or 5s',
+      description: 'timeout for each node, like 500ms or 5s',
       env: 'DCACHE_TIMEOUT',
       default: '2s',
       helpValue: 'TIME',
     }),
     'data-dir': Flags.string({
-      description: 'folder that would hold the data of nodes',
+      description: "directory that would hold the nodes' data",
       env: 'DCACHE_DATA_DIR',
       default: '.dcache',
     }),
     nodes: Flags.integer({
-      description: 'places of the default layout whose ports are looked at',
+      description: 'number of nodes in the default layout whose ports are checked',
       env: 'DCACHE_NODES',
       default: DEFAULT_ENDPOINT_COUNT,
       min: 1,
@@ -89,7 +91,7 @@ async function wallClockAt(httpAddress: string, dialer: Dialer, timeoutMs: numbe
   const [response] = (await once(request, 'response', { signal })) as [IncomingMessage];
   response.destroy();
   const date = Date.parse(response.headers.date ?? '');
-  if (Number.isNaN(date)) throw new Error('its answer has no date');
+  if (Number.isNaN(date)) throw new Error('its response has no Date header');
   return date;
 }
 

@@ -4,7 +4,7 @@ import { FINDINGS_MS, overviewOf, type Overview } from '../../reports/status/ove
 import { WORDS } from '../../reports/status/words.js';
 import { askCluster } from '../ask-cluster.js';
 import { BaseCommand, connectionFlags } from '../base-command.js';
-import { isStdoutClosed, stdoutDrained } from '../output/output.js';
+import { isStdoutClosed, terminalWidth } from '../output/output.js';
 import { COLUMNS, overviewTables } from '../tables/overview-tables.js';
 import { reaching } from '../hints/connection-hints.js';
 import { reportSource, type ReportSource } from '../report-source.js';
@@ -17,9 +17,10 @@ const LINES = 40;
 const CTRL_C = '\u0003';
 
 export default class Top extends BaseCommand {
-  static override summary = 'Show what the cluster does: requests, latencies, busy keys, and what is wrong';
+  static override summary = 'Show live throughput, latency, hot keys and problems';
   static override description = [
-    'A terminal gets it anew every two seconds, until q or Ctrl-C; a file, a pipe and --json get it once. The HTTP port of each node has the same as a page.',
+    'On a terminal it refreshes every two seconds, until q or Ctrl-C; to a file or pipe, and with --json, it ' +
+      'prints once. The HTTP port of each node serves the same data as a web dashboard.',
     ...COLUMNS.map((word) => `${word}: ${WORDS[word]}`),
   ].join('\n\n');
   static override examples = ['<%= config.bin %> top', '<%= config.bin %> top --json'];
@@ -31,7 +32,7 @@ export default class Top extends BaseCommand {
     const read = (): Promise<Overview> => this.read(source, flags);
     if (this.jsonEnabled() || !process.stdout.isTTY) {
       const overview = await read();
-      this.log(overviewTables(overview, stdoutDrained(), LINES));
+      this.log(overviewTables(overview, terminalWidth(), LINES));
       return overview;
     }
     await this.watch(read);
@@ -51,10 +52,10 @@ export default class Top extends BaseCommand {
     const leave = onceLeaving();
     for (let left = false; !left && !isStdoutClosed();) {
       const shown = await read().then(
-        (overview) => overviewTables(overview, stdoutDrained(), process.stdout.rows - 2),
+        (overview) => overviewTables(overview, terminalWidth(), process.stdout.rows - 2),
         (error: unknown) => reaching(asDcacheError(error).message),
       );
-      process.stdout.write(`${CLEAR}${shown}\nq ends it\n`);
+      process.stdout.write(`${CLEAR}${shown}\nPress q to quit\n`);
       left = await Promise.race([leave, new Promise<false>((resolve) => setTimeout(resolve, PERIOD_MS, false))]);
     }
     if (process.stdin.isTTY) process.stdin.setRawMode(false);

@@ -9,7 +9,7 @@ import { ok, problem, warning, type Finding } from './finding.js';
 const DAY_MS = 86_400_000;
 /** There is time to renew them without hurry. */
 const SOON_DAYS = 30;
-const RENEW = 'dcache tls init --renew, or whoever has signed them; nodes take new files without a restart';
+const RENEW = 'dcache tls init --renew, or renew them with their issuer; nodes load new files without a restart';
 
 export interface ShownCertificate {
   readonly certificate: PeerCertificate;
@@ -46,17 +46,21 @@ export function checkCertificate(
 ): Finding {
   const check = `certificate of ${whose}`;
   const daysLeft = Math.floor((Date.parse(certificate.valid_to) - nowMs) / DAY_MS);
-  if (daysLeft < 0) return problem(check, `it has ended on ${certificate.valid_to}`, RENEW);
+  if (daysLeft < 0) return problem(check, `it expired on ${certificate.valid_to}`, RENEW);
   if (Date.parse(certificate.valid_from) > nowMs) {
-    return problem(check, `it begins on ${certificate.valid_from}`, 'look at the clock of this machine, or wait');
+    return problem(
+      check,
+      `it is not valid before ${certificate.valid_from}`,
+      'check the clock of this machine, or wait',
+    );
   }
   const wrongName = checkServerIdentity(host, certificate);
   if (wrongName !== undefined) {
     const names = certificate.subjectaltname ?? 'none';
-    return problem(check, `it is not for ${host}, by which the node is found, but for ${names}`, RENEW);
+    return problem(check, `it is not valid for ${host}, the address of the node, only for ${names}`, RENEW);
   }
   if (reason !== undefined)
-    return problem(check, `it is not trusted: ${reason}`, '--tls-ca FILE, the authority that has signed it');
+    return problem(check, `it is not trusted: ${reason}`, '--tls-ca FILE, the CA that signed it');
   return daysLeft < SOON_DAYS ? warning(check, lasts(daysLeft), RENEW) : ok(check, lasts(daysLeft));
 }
 
@@ -65,7 +69,7 @@ export function checkOwnCertificate(pem: string | Uint8Array, nowMs: number): Fi
   const check = 'your certificate';
   const { validTo, subject } = new X509Certificate(Buffer.from(pem));
   const daysLeft = Math.floor((Date.parse(validTo) - nowMs) / DAY_MS);
-  if (daysLeft < 0) return problem(check, `it has ended on ${validTo}`, RENEW);
+  if (daysLeft < 0) return problem(check, `it expired on ${validTo}`, RENEW);
   const flaw = flawOf(Buffer.from(pem), nowMs);
   if (flaw !== undefined) return problem(check, `it ${flaw}`, RENEW);
   const told = `${subject.replaceAll('\n', ', ')}: ${lasts(daysLeft)}`;

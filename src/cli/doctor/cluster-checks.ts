@@ -11,7 +11,8 @@ import { ok, problem, warning, type Finding } from './finding.js';
 /** Wall clocks of nodes that are further apart make keys end visibly early or late when the leader changes. */
 const MAX_SKEW_MS = 2_000;
 
-const TLS_FLAGS = '--tls-ca FILE, the authority of the nodes, with --tls-cert and --tls-key if they ask for one';
+const TLS_FLAGS =
+  '--tls-ca FILE, the CA of the nodes, with --tls-cert and --tls-key if they require a client certificate';
 const START = 'dcache cluster start, or dcache node start';
 const LOGIN = '--user NAME with --password-file FILE, or DCACHE_USER and DCACHE_PASSWORD';
 
@@ -42,7 +43,7 @@ export async function checkCluster(
   const report = await probe.clusterReport(first);
   const told = found
     .filter((_, i) => named || isUsed(endpoints[i], report))
-    .map((finding) => (isDown(finding, report) ? { ...finding, fix: 'start it, as said below' } : finding));
+    .map((finding) => (isDown(finding, report) ? { ...finding, fix: 'start it, as shown below' } : finding));
   const [clocks, certificates] = await Promise.all([checkClocks(report, probe), checkCertificates(report, probe)]);
   const memory = memoryLimitSentence(report) === '' ? [] : [ok('cluster memory', memoryLimitSentence(report))];
   return [...told, checkService(report), ...memory, ...checkStop(report), ...clocks, ...certificates];
@@ -50,7 +51,7 @@ export async function checkCluster(
 
 /** One finding, and not one for each place of the default layout. */
 function nothingRuns(endpoints: readonly string[]): Finding {
-  const message = `nobody answers at ${endpoints.join(', ')}: none was started here yet, or it has stopped`;
+  const message = `no node is reachable at ${endpoints.join(', ')}: no cluster was started here, or it has stopped`;
   return problem('cluster', message, `${START}; if it is elsewhere: --endpoints HOST:PORT,... or DCACHE_ENDPOINTS`);
 }
 
@@ -64,14 +65,14 @@ async function checkEndpoint(address: string, probe: ClusterProbe): Promise<Find
   const check = checkOf(address);
   try {
     const { nodeId, role, notServing } = await probe.nodeReport(address);
-    if (notServing === '') return ok(check, `${nodeId} answers, ${role}`);
-    return warning(check, `${nodeId} answers but does not serve: ${notServing}`, 'dcache cluster status --watch');
+    if (notServing === '') return ok(check, `${nodeId} is reachable, ${role}`);
+    return warning(check, `${nodeId} is reachable but not serving: ${notServing}`, 'dcache cluster status --watch');
   } catch (error) {
     const { code, message } = asDcacheError(error);
     const fix = `${START}; if the cluster is elsewhere: --endpoints HOST:PORT,... or DCACHE_ENDPOINTS`;
     if (error instanceof UnsafeAddress) return problem(check, message, TLS_FLAGS);
     if (code === 'NOT_AUTHENTICATED') return problem(check, message, LOGIN);
-    return problem(check, code === 'UNREACHABLE' ? 'nobody answers' : message, fix);
+    return problem(check, code === 'UNREACHABLE' ? 'unreachable' : message, fix);
   }
 }
 
@@ -91,7 +92,7 @@ function checkService(report: ClusterReport): Finding {
 
 /** What a stop of all nodes would lose, though nobody has asked for that. */
 function checkStop(report: ClusterReport): Finding[] {
-  const check = 'values after a stop';
+  const check = 'persistence';
   const findings = diskProblems(report).map((lack) => warning(check, lack, MORE_DISK));
   const those = (persist: string | undefined): string =>
     report.nodes
@@ -99,8 +100,8 @@ function checkStop(report: ClusterReport): Finding[] {
       .map(({ nodeId }) => nodeId)
       .join(', ');
   if (those(undefined) !== '') {
-    const message = `the release of ${those(undefined)} writes nothing to disk: a stop of all nodes empties the cluster`;
-    findings.push(warning(check, message, 'upgrade one node after the other: dcache cluster restart'));
+    const message = `the release of ${those(undefined)} writes nothing to disk: stopping all nodes empties the cluster`;
+    findings.push(warning(check, message, 'do a rolling upgrade: dcache cluster restart'));
   }
   const [weakest, ...stronger] = PERSISTS.filter((persist) => those(persist) !== '');
   if (stronger.length > 0) {
@@ -134,11 +135,11 @@ async function checkClock({ nodeId, httpAddress }: NodeReport, probe: ClusterPro
     theirsMs = await probe.wallClock(httpAddress);
   } catch (error) {
     const why = reasonOf(error);
-    const fix = 'dcache doctor on its machine, or an --http-listen that can be reached from here';
-    return warning(check, `not compared: ${httpAddress} does not tell it (${why})`, fix);
+    const fix = 'run dcache doctor on its machine, or set an --http-listen that is reachable from here';
+    return warning(check, `not compared: ${httpAddress} does not report its time (${why})`, fix);
   }
   const skewMs = Math.abs(theirsMs - Date.now());
   if (skewMs <= MAX_SKEW_MS) return ok(check, 'agrees with this machine');
-  const message = `${Math.round(skewMs / 1000)} s away from this machine; keys may end too early or too late`;
+  const message = `${Math.round(skewMs / 1000)} s of skew from this machine; keys may expire too early or too late`;
   return problem(check, message, 'sudo timedatectl set-ntp true, on that machine and on this one');
 }

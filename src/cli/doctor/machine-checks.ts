@@ -31,7 +31,7 @@ export function checkNode(version: string = process.versions.node, isBuiltIn = i
   const fix = isBuiltIn
     ? `use an executable that was packaged with Node ${RECOMMENDED_NODE} or later`
     : `nvm install ${RECOMMENDED_NODE}, or https://nodejs.org`;
-  return warning('Node', `${name} works, but gets no more security fixes`, fix);
+  return warning('Node', `${name} works, but no longer receives security fixes`, fix);
 }
 
 /** What a node that is started here derives from the limits of the machine. Limits that do not matter are not mentioned. */
@@ -47,7 +47,7 @@ export function checkLimits({ memoryBytes, openFiles }: MachineLimits): Finding[
   const { clients } = planConnections(openFiles);
   if (clients < FEW_CLIENTS) {
     const message = `the limit of ${openFiles} leaves a node ${clients} client connections`;
-    findings.push(warning('open files', message, 'ulimit -n 65536, or LimitNOFILE=65536 in the unit of systemd'));
+    findings.push(warning('open files', message, 'ulimit -n 65536, or LimitNOFILE=65536 in the systemd unit'));
   }
   return findings;
 }
@@ -60,18 +60,18 @@ export function checkAddons(load: (name: string) => unknown = require): Finding[
 function checkLog(load: (name: string) => unknown): Finding {
   try {
     load('lmdb');
-    return ok('lmdb', 'the compiled addon loads');
+    return ok('lmdb', 'the native addon loads');
   } catch (error) {
-    return problem('lmdb', `the log cannot be kept: ${firstLine(error)}`, 'npm rebuild lmdb');
+    return problem('lmdb', `the Raft log cannot be stored: ${firstLine(error)}`, 'npm rebuild lmdb');
   }
 }
 
 function checkCodec(load: (name: string) => unknown): Finding {
   const { addonProblem } = chooseKernel(() => load('@ronomon/reed-solomon'));
-  if (addonProblem === null) return ok('reed-solomon', 'the compiled addon loads and works');
+  if (addonProblem === null) return ok('reed-solomon', 'the native addon loads and works');
   return warning(
     'reed-solomon',
-    `plain TypeScript stands in for the addon and is slower: ${firstLine(addonProblem)}`,
+    `a slower TypeScript implementation replaces the addon: ${firstLine(addonProblem)}`,
     'npm rebuild @ronomon/reed-solomon (needs a C++ compiler and Python)',
   );
 }
@@ -81,7 +81,7 @@ function checkAllocator(load: (name: string) => unknown): Finding {
   if (reason === undefined) return ok('koffi', 'nodes return free memory to the operating system');
   return warning(
     'koffi',
-    `nodes keep the most memory that they have used, and cannot return it to the operating system: ${reason}`,
+    `nodes stay at their peak memory, and cannot return it to the operating system: ${reason}`,
     'on Linux or macOS, install dcache with its optional dependencies (npm install --include=optional)',
   );
 }
@@ -111,7 +111,7 @@ export async function checkDataFolder(
   folder: string,
   look: (path: string) => Promise<Pick<StatsFs, 'type' | 'bavail' | 'bsize'> & { readonly frsize?: number }> = statfs,
 ): Promise<Finding> {
-  const check = 'data folder';
+  const check = 'data directory';
   const path = resolve(folder);
   try {
     const existing = await nearestExisting(path);
@@ -120,12 +120,16 @@ export async function checkDataFolder(
     const fileSystem = await look(existing);
     const remote = REMOTE[fileSystem.type >>> 0];
     if (remote !== undefined) {
-      const message = `${path} is on ${remote}: the log needs a disk of this machine, or a volume that only it has mounted`;
+      const message = `${path} is on ${remote}: the log needs a local disk, or a volume that only this machine mounts`;
       return problem(check, message, 'choose another with --data-dir');
     }
     const room = `${path}, ${presentBytes(freeBytesIn(fileSystem))} free`;
     if (freeBytesIn(fileSystem) >= LITTLE_ROOM_BYTES) return ok(check, room);
-    return warning(check, `little room: ${room}`, `df -h ${existing}, and make room or choose another with --data-dir`);
+    return warning(
+      check,
+      `low disk space: ${room}`,
+      `df -h ${existing}, and free some space or choose another directory with --data-dir`,
+    );
   } catch (error) {
     const reason = reasonOf(error);
     const fix = `sudo chown "$USER" ${path}, or choose another with --data-dir`;
@@ -162,8 +166,10 @@ export async function checkPorts(
       const free = await Promise.all(addresses.map(isFree));
       const taken = addresses.filter((_, at) => free[at] === false);
       if (taken.length === 0) return ok(check, `free: ${addresses.map(portOf).join(', ')}`);
-      const fix = `lsof -i :${taken.map(portOf).join(' -i :')} shows whose they are; or choose others with --base-port`;
-      return problem(check, `taken by another program: ${taken.join(', ')}`, fix);
+      const fix =
+        `lsof -i :${taken.map(portOf).join(' -i :')} shows which process uses them; or choose other ports with ` +
+        '--base-port';
+      return problem(check, `in use by another process: ${taken.join(', ')}`, fix);
     }),
   );
 }

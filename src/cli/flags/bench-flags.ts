@@ -14,18 +14,18 @@ const MAX_RATE = 10_000_000;
 export const workloadFlags = {
   workload: Flags.string({
     char: 'w',
-    description: `what is asked for: ${WORKLOADS.map(({ name, summary }) => `${name} (${summary})`).join(', ')}`,
+    description: `the request mix: ${WORKLOADS.map(({ name, summary }) => `${name} (${summary})`).join(', ')}`,
     env: 'DCACHE_WORKLOAD',
     default: 'ycsb-a',
     helpValue: 'NAME',
   }),
-  keys: Flags.integer({ description: 'keys that are loaded first [default: by the workload]', env: 'DCACHE_KEYS' }),
+  keys: Flags.integer({ description: 'number of keys to preload [default: set by the workload]', env: 'DCACHE_KEYS' }),
   'value-bytes': Flags.integer({
-    description: 'length of the values [default: by the workload]',
+    description: 'value size in bytes [default: set by the workload]',
     env: 'DCACHE_VALUE_BYTES',
   }),
   seed: Flags.integer({
-    description: 'the same seed asks for the same keys in the same order',
+    description: 'random seed; the same seed requests the same keys in the same order',
     env: 'DCACHE_SEED',
     default: 1,
   }),
@@ -33,7 +33,7 @@ export const workloadFlags = {
 
 export const clientsFlag = {
   clients: Flags.integer({
-    description: `closed loop: so many requests under way, each followed by the next when it is answered [default: ${DEFAULT_CLIENTS}]`,
+    description: `closed loop: number of concurrent requests, each followed by the next on its reply [default: ${DEFAULT_CLIENTS}]`,
     env: 'DCACHE_CLIENTS',
   }),
 };
@@ -60,15 +60,12 @@ export function loadOf(flags: {
   if (flags.rate === undefined)
     return { type: 'closed', clients: inRange('clients', flags.clients ?? DEFAULT_CLIENTS, 1, MAX_CLIENTS) };
   if (flags.clients !== undefined)
-    throw new DcacheError('INVALID_ARGUMENT', '--clients (closed loop) and --rate (open loop) exclude each other');
+    throw new DcacheError('INVALID_ARGUMENT', '--clients (closed loop) and --rate (open loop) are mutually exclusive');
   return { type: 'open', perSecond: inRange('rate', flags.rate, 1, MAX_RATE) };
 }
 
 /** Throws INVALID_ARGUMENT naming the flag. */
 export function inRange(flag: string, value: number, least: number, most: number): number {
   if (Number.isInteger(value) && value >= least && value <= most) return value;
-  throw new DcacheError(
-    'INVALID_ARGUMENT',
-    `--${flag} is ${value}; it must be a whole number from ${least} to ${most}`,
-  );
+  throw new DcacheError('INVALID_ARGUMENT', `--${flag} is ${value}; it must be an integer from ${least} to ${most}`);
 }

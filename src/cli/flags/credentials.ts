@@ -7,22 +7,26 @@ import { DcacheError, reasonOf } from '../../base/errors.js';
 
 /** Their variables are those of a node: on its machine, commands have what it has. */
 export const credentialFlags = {
-  tls: Flags.boolean({ description: 'connect by TLS, which follows from any of the next flags', env: 'DCACHE_TLS' }),
+  tls: Flags.boolean({ description: 'connect with TLS; implied by the other TLS flags', env: 'DCACHE_TLS' }),
   'tls-ca': Flags.string({
-    description: 'authority that has signed the certificates of the nodes',
+    description: 'CA that signed the certificates of the nodes',
     env: 'DCACHE_TLS_CA',
     helpValue: 'FILE',
   }),
-  'tls-cert': Flags.string({ description: 'certificate to show', env: 'DCACHE_TLS_CERT', helpValue: 'FILE' }),
-  'tls-key': Flags.string({ description: 'private key of that certificate', env: 'DCACHE_TLS_KEY', helpValue: 'FILE' }),
+  'tls-cert': Flags.string({ description: 'client certificate', env: 'DCACHE_TLS_CERT', helpValue: 'FILE' }),
+  'tls-key': Flags.string({
+    description: 'private key of the client certificate',
+    env: 'DCACHE_TLS_KEY',
+    helpValue: 'FILE',
+  }),
   'cluster-secret-file': Flags.string({
-    description: 'secret of the nodes, in the place of a certificate',
+    description: 'cluster secret, instead of a certificate',
     env: 'DCACHE_CLUSTER_SECRET_FILE',
     helpValue: 'FILE',
   }),
-  user: Flags.string({ description: 'who asks, where the cluster knows its users', env: 'DCACHE_USER' }),
+  user: Flags.string({ description: 'user name, if the cluster requires authentication', env: 'DCACHE_USER' }),
   'password-file': Flags.string({
-    description: 'file with the password of that user; the variable DCACHE_PASSWORD has the password itself',
+    description: "file with the user's password; alternatively set DCACHE_PASSWORD",
     env: 'DCACHE_PASSWORD_FILE',
     helpValue: 'FILE',
   }),

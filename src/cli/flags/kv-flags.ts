@@ -7,26 +7,26 @@ export const keyArg = { key: Args.string({ description: 'the key', required: tru
 
 export const ttlFlag = {
   ttl: Flags.string({
-    description: 'how long the key lives, like 500ms, 30s, 12h or 7d; left out: for ever',
+    description: 'TTL of the key, like 500ms, 30s, 12h or 7d; if omitted, the key does not expire',
     env: 'DCACHE_TTL',
     helpValue: 'TIME',
   }),
 };
 
 export const fileFlag = {
-  file: Flags.file({ char: 'f', description: 'take the value from this file; -: from stdin', env: 'DCACHE_FILE' }),
+  file: Flags.file({ char: 'f', description: 'read the value from this file; - for stdin', env: 'DCACHE_FILE' }),
 };
 
 /** What the keys begin with; `typedKey` says which bytes are meant. */
 export const prefixArg = {
-  prefix: Args.string({ description: 'what the keys begin with; left out: every key' }),
+  prefix: Args.string({ description: 'key prefix; if omitted, all keys' }),
 };
 
 /** For people who come from Redis, where no key begins with what they have typed; undefined when that is no pattern. */
 export function patternHint(prefix: string | undefined): string | undefined {
   if (prefix === undefined || !/[*?]/.test(prefix)) return undefined;
   const begin = prefix.slice(0, prefix.search(/[*?]/));
-  const instead = begin === '' ? 'left out, every key is meant' : `try: ${begin}`;
+  const instead = begin === '' ? 'omit it for all keys' : `try: ${begin}`;
   return `no key begins with "${prefix}": this is a prefix, not a pattern; ${instead}`;
 }
 
@@ -42,7 +42,7 @@ export function ttlOf(flags: { readonly ttl?: string | undefined }): number | un
 /** The whole number that a person typed. Throws INVALID_ARGUMENT naming `what`. */
 export function parseInteger(what: string, text: string): bigint {
   if (/^[+-]?\d+$/.test(text)) return BigInt(text);
-  throw new DcacheError('INVALID_ARGUMENT', `${what} is "${text}"; it must be a whole number, like 1 or -20`);
+  throw new DcacheError('INVALID_ARGUMENT', `${what} is "${text}"; it must be an integer, like 1 or -20`);
 }
 
 /** KEY=VALUE; the first = ends the key. Throws INVALID_ARGUMENT. */

@@ -42,7 +42,7 @@ export const nodeFlags = {
   ...Object.fromEntries(SETTING_NAMES.map((name) => [flagOf(name), flagFor(name)])),
   config: Flags.string({
     char: 'c',
-    description: 'YAML or JSON file with these settings; flags and environment win',
+    description: 'YAML or JSON file with these settings; flags and environment variables take precedence',
     env: 'DCACHE_CONFIG',
     helpValue: 'FILE',
   }),

@@ -18,7 +18,7 @@ export async function readValue(argument: string | undefined, file: string | und
   if (process.stdin.isTTY) throw noValue('give it as an argument, with --file, or on stdin');
   if (isPartlyRead()) {
     throw noValue(
-      'stdin is a file that something else reads too, like the list of a loop; --file - takes the rest of it',
+      'stdin is a file that another process also reads, such as the input of a loop; --file - reads the rest of it',
     );
   }
   return readStdin();
@@ -36,7 +36,7 @@ export async function readNewValue(
   const value = await readValue(argument, file);
   const isMeant = argument !== undefined || file !== undefined || value.length > 0 || fstatSync(0).isFile();
   if (!isMeant && isPair) throw notPair(name, rest);
-  if (!isMeant) throw noValue('stdin is empty. An empty value is written ""');
+  if (!isMeant) throw noValue('stdin is empty. Write an empty value as ""');
   return value;
 }
 
@@ -56,7 +56,7 @@ function noValue(advice: string): DcacheError {
 }
 
 function notPair(name = '', rest: readonly string[]): DcacheError {
-  return noValue(`key and value stand apart: dcache kv set ${quoted(name)} ${quoted(rest.join('='))}`);
+  return noValue(`key and value are separate arguments: dcache kv set ${quoted(name)} ${quoted(rest.join('='))}`);
 }
 
 /** Whether stdin is a file that is not at its beginning. Only Linux tells. */
@@ -74,7 +74,7 @@ async function readStdin(): Promise<Buffer> {
     if (bytes > LIMITS.maxValueBytes) {
       throw new DcacheError(
         'VALUE_TOO_LARGE',
-        `stdin has more than the ${LIMITS.maxValueBytes} bytes that a value may have; split it over several keys`,
+        `stdin exceeds the value size limit of ${LIMITS.maxValueBytes} bytes; split it over several keys`,
       );
     }
   }

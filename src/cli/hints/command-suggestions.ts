@@ -74,7 +74,7 @@ export function adviceFor(words: readonly string[], names: readonly string[]): s
   const isTopic = topics.has(first);
   const word = isTopic ? second : first;
   if (STOP.includes(word))
-    return 'Ctrl-C in its terminal stops a cluster or a node, and `kill PID` does (cluster status shows it)';
+    return 'stop a cluster or a node with Ctrl-C in its terminal, or with `kill PID` (cluster status shows the PID)';
   const ofTopic = names.filter((name) => name.startsWith(`${first} `));
   const meant =
     names.find((name) => name === `${first} ${second}` || name === first) ??
@@ -83,7 +83,7 @@ export function adviceFor(words: readonly string[], names: readonly string[]): s
     OTHER_WORDS.get(word) ??
     nearest(`${first} ${isTopic || topicsNear(first, topics) ? second : ''}`.trim(), names);
   if (meant !== undefined) return `did you mean "dcache ${meant}"?`;
-  return isTopic ? `there is: ${ofTopic.join(', ')}` : 'see `dcache --help` for the commands that there are';
+  return isTopic ? `available: ${ofTopic.join(', ')}` : 'see `dcache --help` for the available commands';
 }
 
 function topicsNear(word: string, topics: ReadonlySet<string | undefined>): boolean {

@@ -57,14 +57,14 @@ export function nextSteps(cluster: StartedCluster, program: string, environment:
     '',
     `${program} cluster status`,
     ...(mode === 'ecc' ? [`${program} cluster map`] : []),
-    '# a minute: two of five nodes of a cluster of its own die, and nothing is lost',
+    '# takes a minute: two of five nodes of a temporary cluster are killed, and nothing is lost',
     `${program} demo`,
   ];
 
   const dashboard = survivors.find(({ httpAddress }) => httpAddress !== '')?.httpAddress;
   const lines = [
     '',
-    `The cluster runs. Logs: ${nodes.map(({ logFile }) => logFile).join(', ')}`,
+    `The cluster is running. Logs: ${nodes.map(({ logFile }) => logFile).join(', ')}`,
     'In a second terminal:',
     '',
     ...commands.map((command) => (command === '' ? '' : `    ${command}`)),
@@ -74,10 +74,10 @@ export function nextSteps(cluster: StartedCluster, program: string, environment:
       : [`Without redis-cli: \`${program} kv set fruit cherry\`, \`${program} kv get fruit\`.`]),
     ...(dashboard === undefined
       ? []
-      : [`See what it does: ${tls === undefined ? 'http' : 'https'}://${dashboard}/, or \`${program} top\`.`]),
+      : [`Dashboard: ${tls === undefined ? 'http' : 'https'}://${dashboard}/, or \`${program} top\`.`]),
     nodes.some(({ ecc }) => ecc?.persistence?.persist === 'off')
-      ? 'Ctrl-C stops all nodes, and their memory is gone with them: started again, the cluster begins empty.'
-      : 'Ctrl-C stops all nodes; what was acknowledged is there when they are started again.',
+      ? 'Ctrl-C stops all nodes, and their data is lost: after a restart the cluster is empty.'
+      : 'Ctrl-C stops all nodes; acknowledged writes survive a restart.',
   ];
   return typedBy({ program, flags: `${basePortFlag(basePort)}${tls?.dcacheFlags ?? ''}` }, lines.join('\n'));
 }

@@ -7,7 +7,7 @@ const KINDS = {
   dataListen: 'for other nodes',
   httpListen: 'for HTTP',
   redisListen: 'for Redis clients',
-  redisClusterListen: 'for clients of Redis Cluster',
+  redisClusterListen: 'for Redis Cluster clients',
   sentinelListen: 'for Sentinel clients',
 } as const;
 
@@ -19,7 +19,7 @@ export function portHint(addresses: readonly string[]): string {
       const ports = defaultNode(number);
       for (const [kind, purpose] of Object.entries(KINDS)) {
         if (parseAddress(ports[kind as keyof typeof KINDS])?.port !== port) continue;
-        return `. Port ${port} is ${purpose}; commands take ${parseAddress(ports.clientListen)?.port}`;
+        return `. Port ${port} is ${purpose}; dcache commands use port ${parseAddress(ports.clientListen)?.port}`;
       }
     }
   }

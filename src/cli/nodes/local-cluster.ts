@@ -12,7 +12,7 @@ import type { Code } from '../../cluster/code-layout.js';
 import { defaultNode } from '../../cluster/default-layout.js';
 import { resolveConfig } from '../../node/config.js';
 import { basePortFlag, nextSteps, type StartedCluster } from '../hints/next-steps.js';
-import { stdoutDrained } from '../output/output.js';
+import { terminalWidth } from '../output/output.js';
 import { programName } from '../hints/program.js';
 import { startCommand } from '../hints/start-command.js';
 import { statusTable } from '../tables/status-table.js';
@@ -55,7 +55,7 @@ export async function runLocalCluster(options: LocalClusterOptions): Promise<str
       shutdown.add(node);
     }
     report = await untilServing(running, shape.basePort);
-    say(statusTable(report, stdoutDrained()));
+    say(statusTable(report, terminalWidth()));
     say(nextSteps(describeStarted(report, running, shape), programName(), process.env));
   } catch (error) {
     if (!shutdown.isRequested) {
@@ -95,7 +95,8 @@ async function refuseSecond(basePort: number): Promise<void> {
   const another = `--base-port ${basePort + PORTS_APART}`;
   throw new DcacheError(
     'PORT_IN_USE',
-    `a cluster runs here already: ${names.join(', ')}, ${mode} mode. Another one beside it needs other ports: ${another}. See: ${status}`,
+    `a cluster is already running here: ${names.join(', ')}, ${mode} mode. A second cluster needs other ` +
+      `ports: ${another}. See: ${status}`,
   );
 }
 
@@ -133,7 +134,7 @@ function startNodeProcess(
   const { nodeId } = defaultNode(number);
   const folder = join(dataDir, shape.mode, nodeId);
   const flags = [...shapeFlags(shape), '--id', nodeId, '--data-dir', folder, '--log-level', logLevel];
-  return new SupervisedNode(nodeId, folder, flags, () => say(`${nodeId} has left, and is started again`));
+  return new SupervisedNode(nodeId, folder, flags, () => say(`${nodeId} has exited and is restarting`));
 }
 
 /** All nodes up and a leader elected. Rejects as soon as a node has ended. */
@@ -157,7 +158,8 @@ async function untilServing(running: readonly SupervisedNode[], basePort: number
     if (performance.now() > deadline) {
       throw new DcacheError(
         'NO_LEADER',
-        `the cluster does not serve after ${START_TIMEOUT_MS / 1000} s; the logs of the nodes say why, for example ${running[0]?.logFile}`,
+        `the cluster is not serving after ${START_TIMEOUT_MS / 1000} s; see the logs of the nodes, for example ` +
+          `${running[0]?.logFile}`,
       );
     }
     await new Promise((resolve) => setTimeout(resolve, POLL_MS));

@@ -45,7 +45,7 @@ export function restartOrder({ nodes }: ClusterReport, asked: readonly string[])
   const unknown = asked.find((nodeId) => !nodes.some((node) => node.nodeId === nodeId));
   if (unknown !== undefined) {
     const names = nodes.map(({ nodeId }) => nodeId).join(', ');
-    throw new DcacheError('INVALID_ARGUMENT', `the cluster has no node called ${unknown}; it has ${names}`);
+    throw new DcacheError('INVALID_ARGUMENT', `the cluster has no node named ${unknown}; it has ${names}`);
   }
   if (asked.length > 0) return [...new Set(asked)];
   const leads = (node: NodeReport): number => (node.role === 'leader' ? 1 : 0);
@@ -114,13 +114,13 @@ async function untilTolerable(
       if (finalSinceMs !== undefined && performance.now() - finalSinceMs > FINAL_AFTER_MS) {
         throw new DcacheError(
           'NOT_ENOUGH_NODES',
-          `the cluster cannot do without ${nodeId} now: ${reason}; see \`dcache cluster status\``,
+          `the cluster cannot serve without ${nodeId} now: ${reason}; see \`dcache cluster status\``,
         );
       }
       if (reason !== told) tell({ event: 'waiting', node: nodeId, reason });
       told = reason;
-      check(`the cluster cannot do without ${nodeId}: ${reason}`);
-    } else check('no node of the cluster has answered');
+      check(`the cluster cannot serve without ${nodeId}: ${reason}`);
+    } else check('no node of the cluster has replied');
     await pause();
   }
 }

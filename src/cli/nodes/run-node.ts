@@ -57,7 +57,7 @@ export async function runNode(options: NodeOptions, say: (line: string) => void)
       const why = await Promise.race([stopSignal.received, asked, failed]);
       const withAll = why === 'stopped';
       const patience =
-        node.config.ecc === undefined ? '' : ' once others have what it holds; a second signal ends it at once';
+        node.config.ecc === undefined ? '' : ' after handing over its data; a second signal stops it immediately';
       say(`${nodeId} is stopping${withAll ? ' with the whole cluster' : patience}`);
       await node.stop(withAll);
       say(`${nodeId} has stopped`);
@@ -121,14 +121,14 @@ export class Narrator {
 export function sentence(view: ClusterView, code: Code | undefined, ecc: EccReport | undefined): string {
   const { nodeId, role } = view;
   if (role === 'removed')
-    return `${nodeId} was removed from the cluster; stop it, and remove its data folder before it joins again`;
+    return `${nodeId} was removed from the cluster; stop it, and remove its data directory before it joins again`;
   if (role === 'starting' && view.size > 0 && view.up === 0) return `${nodeId} is looking for the cluster`;
   if (role === 'joining') return `${nodeId} is joining the cluster`;
   if (role === 'learner') return `${nodeId} is catching up with the cluster`;
   if (view.up < view.needed) {
     return `${describeShortage(view)}: run this in another terminal, or \`dcache cluster start\``;
   }
-  if (view.leader === 0 || view.clusterId === undefined) return `${nodeId} is waiting for the election of a leader`;
+  if (view.leader === 0 || view.clusterId === undefined) return `${nodeId} is waiting for a leader election`;
   const leader = view.members.find((member) => member.raftId === view.leader)?.nodeId ?? 'another node';
   const lead = leader === nodeId ? `${nodeId} leads` : `${nodeId} follows ${leader}`;
   if (ecc !== undefined && code !== undefined) return `${lead}: ${describeEcc(view, code, ecc)}`;

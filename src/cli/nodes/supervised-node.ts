@@ -104,7 +104,7 @@ export class SupervisedNode {
       } else
         this.resolveExited({
           code,
-          how: signal === null ? `has ended with exit code ${code}` : `was ended by ${signal}`,
+          how: signal === null ? `exited with code ${code}` : `was killed by ${signal}`,
         });
     });
     child.once('error', (error) => this.resolveExited({ code: null, how: `could not be started: ${error.message}` }));

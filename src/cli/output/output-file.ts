@@ -88,10 +88,11 @@ export function replaceFiles(...files: readonly FileContent[]): void {
 /** Throws INVALID_ARGUMENT if `--output` cannot be written, so that no long work is done in vain. Changes nothing. */
 export function checkOutput(path: string): void {
   const folder = dirname(path);
-  if (!fs.existsSync(folder)) throw new DcacheError('INVALID_ARGUMENT', `--output: there is no folder ${folder}`);
+  if (!fs.existsSync(folder))
+    throw new DcacheError('INVALID_ARGUMENT', `--output: the directory ${folder} does not exist`);
   const found = fs.existsSync(path) ? fs.statSync(path) : undefined;
   if (found?.isDirectory() === true) {
-    throw new DcacheError('INVALID_ARGUMENT', `--output: ${path} is a folder; name a file in it`);
+    throw new DcacheError('INVALID_ARGUMENT', `--output: ${path} is a directory; specify a file`);
   }
   // Closing a pipe would tell its reader that the output is complete.
   if (found?.isFile() !== false) new OutputFile(path).close();
@@ -99,7 +100,7 @@ export function checkOutput(path: string): void {
 
 export function cannotWrite(what: string, error: unknown): DcacheError {
   const isFull = hasCode(error, 'ENOSPC', 'EDQUOT');
-  const message = `${what} cannot be written: ${reasonOf(error)}${isFull ? '; make room or name another file' : ''}`;
+  const message = `${what} cannot be written: ${reasonOf(error)}${isFull ? '; free some disk space or choose another file' : ''}`;
   return new DcacheError(isFull ? 'DISK_FULL' : 'INVALID_ARGUMENT', message, { cause: error });
 }
 

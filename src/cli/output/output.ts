@@ -28,7 +28,7 @@ export async function outputWritten(): Promise<void> {
 }
 
 /** Characters of a line where a person reads it; programs get all. */
-export function stdoutDrained(): number {
+export function terminalWidth(): number {
   return process.stdout.isTTY && process.stdout.columns > 0 ? process.stdout.columns : Infinity;
 }
 

@@ -45,18 +45,18 @@ export function elementsOfJson(
 }
 
 function listIn(name: string, content: unknown, decode: Parameters<typeof elementsOfJson>[3]): readonly Element[] {
-  if (!Array.isArray(content)) throw new RecordProblem(`${name} is no list, like ["a", "b"]`);
+  if (!Array.isArray(content)) throw new RecordProblem(`${name} is not a list, like ["a", "b"]`);
   return content.map((each: unknown, i) => ({ bytes: decode([name, String(i)], each) }));
 }
 
 function scoredIn(name: string, content: unknown, decode: Parameters<typeof elementsOfJson>[3]): readonly Element[] {
   if (typeof content !== 'object' || content === null || Array.isArray(content)) {
-    throw new RecordProblem(`${name} is no object with scores, like {"ann": "120"}`);
+    throw new RecordProblem(`${name} is not an object with scores, like {"ann": "120"}`);
   }
   return Object.entries(content).map(([member, given]) => {
     const score = parseDouble(String(given));
     if (score === undefined)
-      throw new RecordProblem(`${name}.${member} is ${JSON.stringify(given)}; a score is a number`);
+      throw new RecordProblem(`${name}.${member} is ${JSON.stringify(given)}; a score must be a number`);
     return { bytes: decode([name, 'a name'], member), score };
   });
 }

@@ -52,7 +52,7 @@ export class CsvReader {
         this.state = 'quoted';
       } else if (this.trims && this.state !== 'plain' && isBlank(char)) continue;
       else if (this.state === 'closed') {
-        throw new RecordProblem('something follows the closing quote of a field', this.line);
+        throw new RecordProblem('unexpected text after the closing quote of a field', this.line);
       } else {
         this.field += char;
         this.state = 'plain';

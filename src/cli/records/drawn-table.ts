@@ -36,7 +36,7 @@ export async function* drawnRows(
       throw malformed(
         name,
         last.line,
-        'a value goes on in the next line, which cannot be read exactly; save the table as CSV',
+        'a value continues on the next line and cannot be read exactly; save the table as CSV',
       );
     }
     if (last !== undefined) yield last;

@@ -84,7 +84,7 @@ export class NoText extends RecordProblem {
           : typeof value === 'object'
             ? 'an object'
             : `a ${typeof value}`;
-    super(`${path.toReversed().join(' in ')} is ${kind}, and no text`);
+    super(`${path.toReversed().join(' in ')} is ${kind}, not a string`);
     this.path = path;
   }
 }
@@ -130,7 +130,7 @@ export function fieldsOfJson(
   decode: (path: readonly string[], text: unknown) => Buffer,
 ): readonly Field[] {
   if (typeof hash !== 'object' || hash === null || Array.isArray(hash)) {
-    throw new RecordProblem(`${name} is no object, like {"field": "value"}`);
+    throw new RecordProblem(`${name} is not an object, like {"field": "value"}`);
   }
   const fields = Object.entries(hash).map(([field, value]) => ({
     name: decode([name, 'a name'], field),

@@ -13,7 +13,7 @@ interface Form {
   readonly format?: RecordFormat;
 }
 
-const FROM_RUNNING = 'dcache copies a running Redis: dcache kv load redis://HOST:PORT';
+const FROM_RUNNING = 'dcache can import from a running Redis: dcache kv load redis://HOST:PORT';
 const from = (file: string): string => (file === 'stdin' ? '' : ` < ${quoted(file)}`);
 const UNPACK = (command: string) => (file: string) =>
   `Unpack it first: ${command}${file === 'stdin' ? '' : ` ${quoted(file)}`} | dcache kv load -`;
@@ -25,13 +25,13 @@ const BINARY: readonly Form[] = [
     name: 'a Redis snapshot (RDB)',
     advice: (file) => {
       const start = `redis-server --port 6399 --dir ${quoted(dirname(resolve(file)))} --dbfilename ${quoted(basename(file))}`;
-      return `Start a Redis with it: ${start}. Then copy that one: dcache kv load redis://127.0.0.1:6399`;
+      return `Start a Redis with it: ${start}. Then import from that Redis: dcache kv load redis://127.0.0.1:6399`;
     },
   },
   {
     begins: /^\*\d+\r\n\$\d+\r\n/,
-    name: 'a Redis append-only file (AOF), or other commands in the protocol of Redis',
-    advice: (file) => `Give it to the Redis port of a node: redis-cli -p 7501 --pipe${from(file)}`,
+    name: 'a Redis append-only file (AOF), or other commands in the Redis protocol',
+    advice: (file) => `Send it to the Redis port of a node: redis-cli -p 7501 --pipe${from(file)}`,
   },
   { begins: '\x1f\x8b', name: 'compressed (gzip)', advice: UNPACK('gzip -dc') },
   { begins: '\x28\xb5\x2f\xfd', name: 'compressed (zstd)', advice: UNPACK('zstd -dc') },
@@ -48,17 +48,17 @@ const TEXT: readonly Form[] = [
   {
     begins: /^key=\S+ exp=-?\d+ /,
     name: 'a list of keys as memcached writes it (lru_crawler metadump)',
-    advice: () => `${HOLDS_NO_VALUES}; have a program read each from memcached and set it here`,
+    advice: () => `${HOLDS_NO_VALUES}; use a script to read each key from memcached and set it in dcache`,
   },
   {
     begins: /^ITEM \S+ \[\d+ b; \d+ s\]/,
     name: 'a list of keys as memcached writes it (stats cachedump)',
-    advice: () => `${HOLDS_NO_VALUES}; have a program read each from memcached and set it here`,
+    advice: () => `${HOLDS_NO_VALUES}; use a script to read each key from memcached and set it in dcache`,
   },
   {
     begins: /^(?:SET|HSET|SELECT|RPUSH|SADD|ZADD|DEL|FLUSHDB|FLUSHALL) /i,
     name: 'a list of Redis commands',
-    advice: (file) => `Give it to the Redis port of a node: redis-cli -p 7501${from(file)}. Or: ${FROM_RUNNING}`,
+    advice: (file) => `Send it to the Redis port of a node: redis-cli -p 7501${from(file)}. Or: ${FROM_RUNNING}`,
   },
   {
     begins: /^<(?:!doctype|html|\?xml)/i,
@@ -72,21 +72,21 @@ const TEXT: readonly Form[] = [
   },
   {
     begins: /^database,type,key,size_in_bytes/,
-    name: 'a report of rdb-tools about memory',
+    name: 'a memory report of rdb-tools',
     advice: () => `${HOLDS_NO_VALUES}; \`rdb --command json\` writes a file with them`,
   },
-  { begins: /^\/[/*]/, name: 'JSON with comments', advice: () => 'Take the comments out' },
+  { begins: /^\/[/*]/, name: 'JSON with comments', advice: () => 'Remove the comments' },
   {
     begins: /^(?:export\s+)?[A-Z_][\w.-]*=/i,
     name: 'settings',
     format: 'env',
-    advice: () => 'Those of Java need --format properties',
+    advice: () => 'Java properties need --format properties',
   },
   {
     begins: /^(?:- )?[^\s:{}[\],"'#&*!|>%@`][^:]*: /,
     name: 'YAML',
     format: 'yaml',
-    advice: () => 'If it is something else, make JSON lines of it, like {"key": "fruit", "value": "cherry"}',
+    advice: () => 'Otherwise convert it to JSON lines, like {"key": "fruit", "value": "cherry"}',
   },
   {
     begins: /^"?[^\s,;{}[\]"`]+"?$/,

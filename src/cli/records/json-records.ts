@@ -33,7 +33,7 @@ export async function* recordsOf(
   tell: Tell,
 ): AsyncGenerator<KvRecord, void, undefined> {
   const seen: Seen = {
-    leftOut: new LeftOut('of such a file strings and hashes are loaded'),
+    leftOut: new LeftOut('only strings and hashes are loaded from such a file'),
     unknown: new Set(),
     notes: new Set(),
   };
@@ -73,7 +73,7 @@ function* membersOf(name: string, { line, text, json }: JsonObject, tell: Tell):
     );
   }
   const count = Object.keys(json).length;
-  if (count > 0) tell(`${name} is one object, whose members were taken for keys with their values`);
+  if (count > 0) tell(`${name} is a single object, whose members were loaded as keys and values`);
 }
 
 function isListOfObjects(value: unknown): value is readonly Json[] {
@@ -87,7 +87,7 @@ function withoutKey(name: string, json: Json, list?: string): string {
   if (list !== undefined) {
     const [first] = json[list] as readonly Json[];
     const fields = first !== undefined && 'create_revision' in first ? ' | {keyBase64: .key, valueBase64: .value}' : '';
-    return `the records seem to be in "${list}". Take them out: ${jq(`${jqPath(list)}[]${fields}`)}`;
+    return `the records seem to be in "${list}". Extract them: ${jq(`${jqPath(list)}[]${fields}`)}`;
   }
   const id = Object.keys(json).find((member) => ['string', 'number'].includes(typeof json[member]));
   const path = '_id' in json ? '._id | (.["$oid"]? // .)' : jqPath(id ?? 'id');

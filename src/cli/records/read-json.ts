@@ -30,12 +30,12 @@ async function* objectsOfLines(name: string, pieces: AsyncIterable<string>): Asy
 }
 
 const TABLE_HINT =
-  '. If it is a table, its first row has to name the columns key and value, with a comma, a tab or a bar between them';
+  '. If it is a table, its first row must name the columns key and value, separated by a comma, a tab or a bar';
 
 /** Says what is wrong where something begins like an object. */
 function noObject(name: string, { line, text }: Line, hint = ''): DcacheError {
   if (!text.trimStart().startsWith('{')) {
-    return malformed(name, line, `this is no JSON object; a line should look like ${JSON_EXAMPLE}${hint}`);
+    return malformed(name, line, `this is not a JSON object; a line should look like ${JSON_EXAMPLE}${hint}`);
   }
   try {
     JSON.parse(text);
@@ -43,9 +43,9 @@ function noObject(name: string, { line, text }: Line, hint = ''): DcacheError {
     const reason = reasonOf(error);
     const [, position = '0'] = / at position (\d+)/.exec(reason) ?? [];
     const before = text.slice(0, Number(position)).split(/\r\n|\r|\n/).length - 1;
-    return malformed(name, line + before, `this is no JSON: ${reason.replace(/ in JSON at position.*/s, '')}`);
+    return malformed(name, line + before, `this is not valid JSON: ${reason.replace(/ in JSON at position.*/s, '')}`);
   }
-  return malformed(name, line, 'this is no JSON object');
+  return malformed(name, line, 'this is not a JSON object');
 }
 
 /** An array of objects, or objects over several lines. @param head its beginning */
@@ -60,9 +60,9 @@ export async function* readDocument(
     yield* recordsOf(name, objects, tell);
     return;
   }
-  const leftOut = new LeftOut('of such a file only strings are loaded');
+  const leftOut = new LeftOut('only strings are loaded from such a file');
   for await (const { line, json } of objects) yield* locate(name, line, () => [...recordsOfDatabase(json, leftOut)]);
-  tell(`${name} is of rdb-tools, which writes no times to live: its keys live for ever`);
+  tell(`${name} comes from rdb-tools, which omits TTLs: its keys will not expire`);
   for (const note of leftOut.lines()) tell(note);
 }
 
@@ -131,8 +131,8 @@ class JsonObjects {
   /** Throws RecordProblem when the document was cut off. */
   end(): void {
     if (this.depth > 0)
-      throw new RecordProblem('the file is cut off: an object begins here and never ends', this.begunLine);
-    if (this.inArray) throw new RecordProblem('the file is cut off: the ] of its array is missing', this.line);
+      throw new RecordProblem('the file is truncated: an object begins here and never ends', this.begunLine);
+    if (this.inArray) throw new RecordProblem('the file is truncated: the ] of its array is missing', this.line);
   }
 
   private withinText(char: string): void {
@@ -145,10 +145,10 @@ class JsonObjects {
     if (/[\s,]/.test(char)) return;
     if (char === '[' && this.inArray) {
       const program = `jq -c '.[] | {key: .[0], value: .[1]}'`;
-      throw new RecordProblem(`this is a list of lists. Make objects of them, with ${program}`, this.line);
+      throw new RecordProblem(`this is a list of lists. Convert them to objects with ${program}`, this.line);
     }
     if ((char === '[') === this.inArray || (char !== '[' && char !== ']')) {
-      throw new RecordProblem('this is no JSON object', this.line);
+      throw new RecordProblem('this is not a JSON object', this.line);
     }
     this.inArray = char === '[';
   }

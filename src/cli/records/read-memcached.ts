@@ -41,7 +41,7 @@ export async function* readMemcached(
     const value = await bytes.take(Number(length));
     const end = await bytes.line();
     if (value === undefined || end.trim() !== '') {
-      throw malformed(name, number, `the value of ${key} is cut off, or longer than ${length} bytes`);
+      throw malformed(name, number, `the value of ${key} is truncated, or longer than ${length} bytes`);
     }
     const seconds = Number(endsAt);
     const leftMs = seconds > MAX_SECONDS_LEFT ? seconds * 1000 - nowMs : seconds * 1000;
@@ -56,7 +56,7 @@ export async function* readMemcached(
     for (const byte of value) if (byte === 10) number++;
     number++;
   }
-  if (ended > 0) tell(`${ended} ${ended === 1 ? 'key' : 'keys'} left out, whose time was over`);
+  if (ended > 0) tell(`${ended} expired ${ended === 1 ? 'key' : 'keys'} skipped`);
 }
 
 class ByteReader {

@@ -89,7 +89,7 @@ export async function* readBatches(source: RecordSource): AsyncGenerator<RecordB
   }
   if (repeated > 0)
     source.tell?.(
-      `${repeated} ${repeated === 1 ? 'value has' : 'values have'} taken the place of one above, under the same key`,
+      `${repeated} ${repeated === 1 ? 'value has' : 'values have'} replaced an earlier value of the same key`,
     );
   yield { records, position };
 }
@@ -172,6 +172,7 @@ function noHeader(name: string, head: string): DcacheError {
   return malformed(
     name,
     line,
-    `the first row is ${shown}. It has to name the columns: key,value or key,value,ttlMs. If it is a key already, put such a row above it`,
+    `the first row is ${shown}. It must name the columns: key,value or key,value,ttlMs. If it already ` +
+      'contains data, add such a header row above it',
   );
 }

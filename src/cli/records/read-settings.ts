@@ -41,8 +41,8 @@ function variableOf(line: string): [string, string] {
     if (text.includes('#')) throw new RecordProblem('# may begin a comment here; put the value in quotes');
     return [key, text];
   }
-  if (!/^\s*(?:#.*)?$/.test(behind)) throw unclear('something follows the closing quote');
-  if (quote === '"' && inside.includes('\\')) throw unclear('programs read \\ between double quotes in several ways');
+  if (!/^\s*(?:#.*)?$/.test(behind)) throw unclear('unexpected text after the closing quote');
+  if (quote === '"' && inside.includes('\\')) throw unclear('\\ between double quotes is ambiguous');
   return [key, inside];
 }
 

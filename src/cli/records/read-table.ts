@@ -58,7 +58,7 @@ type Cells = Fields & { field?: string };
 function cellsOf({ fields }: Row, { columns, names }: Header): Cells {
   const isSpare = (field: string, i: number): boolean => (names[i] ?? '') === '' && field.trim() !== '';
   if (fields.length < columns.length || fields.some(isSpare)) {
-    const advice = 'a value with a delimiter or a line break in it has to stand in quotes';
+    const advice = 'a value that contains a delimiter or a line break must be quoted';
     throw new RecordProblem(`it has ${fields.length} fields, the first row has ${columns.length}; ${advice}`);
   }
   const cells: Cells = {};
@@ -83,15 +83,15 @@ interface Doubt {
   readonly advice?: string;
 }
 
-const NO_VALUE: Doubt = { what: 'rows without a value, as databases write NULL, were left out' };
-const WORD_NULL: Doubt = { what: 'the value NULL was loaded as this word' };
+const NO_VALUE: Doubt = { what: 'rows without a value (NULL in a database export) were skipped' };
+const WORD_NULL: Doubt = { what: 'the value NULL was loaded as the literal text' };
 const BLANKS: Doubt = {
-  what: 'blanks around cells were loaded with them',
-  advice: '; they are left out where the first row has some, too',
+  what: 'whitespace around cells was kept',
+  advice: '; it is trimmed only if the header row has some too',
 };
 const ESCAPES: Doubt = {
-  what: '\\n, \\t and \\\\ in values were loaded as they stand',
-  advice: '; if a database means line breaks and tabs, have it write CSV',
+  what: '\\n, \\t and \\\\ in values were loaded literally',
+  advice: '; if they stand for line breaks and tabs, export the table as CSV',
 };
 
 /** What may not be meant as it was read: counted, and told when all is loaded. */
@@ -148,7 +148,7 @@ class Hashes {
     const ended = this.end();
     if (ended !== undefined) this.ended.add(ended.key.toString('latin1'));
     if (this.ended.has(row.key.toString('latin1'))) {
-      throw new RecordProblem('the fields of this key do not stand together; sort the table by key');
+      throw new RecordProblem('the fields of this key are not in consecutive rows; sort the table by key');
     }
     this.record = { ...row, value: Buffer.of() };
     this.fields = [added];

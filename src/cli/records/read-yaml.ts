@@ -23,7 +23,7 @@ export async function* readYaml(
     const { contents, errors } = locate(name, part.line, () => parsed(part.text, lines));
     const [problem] = errors;
     if (problem !== undefined) {
-      throw malformed(name, lineAt(problem.pos[0]), problem.message.split('\n')[0] ?? 'this is no YAML');
+      throw malformed(name, lineAt(problem.pos[0]), problem.message.split('\n')[0] ?? 'this is not valid YAML');
     }
     if (contents === null) continue;
     hasKeys ??= isMap(contents);
@@ -48,7 +48,7 @@ function parsed(text: string, lineCounter: LineCounter): Document.Parsed {
     // "failsafe" knows no numbers, which 1.10 or 007 would not survive.
     return parseDocument(text, { lineCounter, logLevel: 'error', schema: 'failsafe', uniqueKeys: false });
   } catch (error) {
-    if (error instanceof RangeError) throw new RecordProblem('lists and objects are nested too deep'); // for the stack
+    if (error instanceof RangeError) throw new RecordProblem('lists and objects are nested too deeply'); // for the stack
     throw error;
   }
 }
@@ -65,7 +65,7 @@ async function* partsOf(name: string, pieces: AsyncIterable<string>): AsyncGener
     }
     text += `${next.text}\n`;
     if (text.length > MAX_PART_CHARACTERS) {
-      throw malformed(name, line, 'an entry of YAML has at most 64 KiB; write larger values as JSON lines');
+      throw malformed(name, line, 'a YAML entry is limited to 64 KiB; write larger values as JSON lines');
     }
   }
   yield { line, text: text.slice(0, -1) };
@@ -73,16 +73,16 @@ async function* partsOf(name: string, pieces: AsyncIterable<string>): AsyncGener
 
 /** Throws RecordProblem. */
 function recordOfItem(item: unknown, unknown: Set<string>): KvRecord {
-  if (!isMap(item)) throw new RecordProblem('this is no record, like {key: fruit, value: cherry}');
+  if (!isMap(item)) throw new RecordProblem('this is not a record, like {key: fruit, value: cherry}');
   return recordOfJson(Object.fromEntries(textsOf(item.items)), unknown);
 }
 
 /** Throws RecordProblem. */
 function textsOf(pairs: YAMLMap['items']): (readonly [string, string])[] {
   return pairs.map(({ key, value }) => {
-    if (!isScalar(key)) throw new RecordProblem('a key is no text');
+    if (!isScalar(key)) throw new RecordProblem('a key is not a string');
     if (value !== null && !isScalar(value)) {
-      throw new RecordProblem(`the value of ${String(key.value)} is no text; put it in quotes`);
+      throw new RecordProblem(`the value of ${String(key.value)} is not a string; put it in quotes`);
     }
     return [String(key.value), value === null ? '' : String(value.value)];
   });

@@ -52,7 +52,7 @@ export function recordOfJson(json: Readonly<Record<string, unknown>>, unknown: S
   for (const [name, value] of Object.entries(others)) {
     const field = fieldOf(name);
     if (field === undefined) {
-      if (isAboutTime(name)) throw new RecordProblem(`there is no field "${name}"; a time to live is ${TIME_FIELDS}`);
+      if (isAboutTime(name)) throw new RecordProblem(`there is no field "${name}"; a TTL is ${TIME_FIELDS}`);
       unknown.add(name);
       continue;
     }
@@ -111,7 +111,9 @@ export function recordOf(fields: Fields): KvRecord {
 function expiryTimeOf(value: unknown): number {
   const ms = numberOf(value);
   if (Number.isSafeInteger(ms) && ms >= 1) return ms;
-  throw new RecordProblem(`endsAtMs is ${JSON.stringify(value)}; it must be milliseconds since 1970, or -1 for no end`);
+  throw new RecordProblem(
+    `endsAtMs is ${JSON.stringify(value)}; it must be a Unix time in milliseconds, or -1 for no expiry`,
+  );
 }
 
 /** 0 if none is said. */
@@ -139,12 +141,12 @@ function lifetimeOf(fields: Fields): number | undefined {
     const ms = typeof value === 'string' ? durationMs(value) : undefined;
     if (ms !== undefined && ms >= 1) return ms;
     const problem = Number.isFinite(Number(value)) ? `${shown}, without a unit` : shown;
-    throw new RecordProblem(`ttl is ${problem}; a time to live is ${TIME_FIELDS}`);
+    throw new RecordProblem(`ttl is ${problem}; a TTL is ${TIME_FIELDS}`);
   }
   const ms = name === 'ttlMs' ? numberOf(value) : Math.round(numberOf(value) * 1e6) / 1e3;
   if (Number.isSafeInteger(ms) && ms >= 1) return ms;
-  const least = name === 'ttlMs' ? 'a whole number of at least 1' : 'a number of seconds, like 60 or 1.5';
-  throw new RecordProblem(`${name} is ${shown}; it must be ${least}, or -1 for no end`);
+  const least = name === 'ttlMs' ? 'an integer of at least 1' : 'a number of seconds, like 60 or 1.5';
+  throw new RecordProblem(`${name} is ${shown}; it must be ${least}, or -1 for no expiry`);
 }
 
 /** -1 is what TTL and PTTL of Redis answer for a key that lives for ever. */
@@ -179,14 +181,12 @@ function textBytes(path: readonly string[], text: unknown): Buffer {
   if (typeof text !== 'string') throw new NoText(path, text);
   if (!/\p{Surrogate}/u.test(text)) return Buffer.from(text);
   const name = path.toReversed().join(' in ');
-  throw new RecordProblem(
-    `${name} has half a character (a lone surrogate), which no UTF-8 has; give it as ${name}Base64`,
-  );
+  throw new RecordProblem(`${name} contains a lone surrogate, which UTF-8 cannot encode; give it as ${name}Base64`);
 }
 
 function base64Bytes(name: string, text: string): Buffer {
-  if (!/^[A-Za-z0-9+/]*={0,2}$/.test(text)) throw new RecordProblem(`${name} is no base64`);
+  if (!/^[A-Za-z0-9+/]*={0,2}$/.test(text)) throw new RecordProblem(`${name} is not valid base64`);
   const bytes = Buffer.from(text, 'base64');
   if (bytes.toString('base64') === text) return bytes;
-  throw new RecordProblem(`${name} is cut off, or lacks the = at its end`);
+  throw new RecordProblem(`${name} is truncated, or lacks its = padding`);
 }

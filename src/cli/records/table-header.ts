@@ -74,5 +74,5 @@ function checkNames(names: readonly string[], columns: readonly (Column | undefi
   const twice = columns.find((name, i) => name !== undefined && columns.indexOf(name) !== i);
   if (twice !== undefined) throw new RecordProblem(`there are two columns ${twice}`);
   const time = names.find((name, i) => columns[i] === undefined && isAboutTime(name));
-  if (time !== undefined) throw new RecordProblem(`unknown column "${time}"; a time to live is ${TIME_FIELDS}`);
+  if (time !== undefined) throw new RecordProblem(`unknown column "${time}"; a TTL is ${TIME_FIELDS}`);
 }

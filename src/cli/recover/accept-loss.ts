@@ -38,7 +38,7 @@ export async function acceptDataLoss(deps: AcceptLossDeps): Promise<AcceptedLoss
   const losses = await askCluster(flags, fetchLosses);
   const report = await fetchReport(flags);
   if (losses.length === 0 || report.map === undefined) {
-    say([`No group is lost: nothing to give up.\n${summary(report)}`, ...whatElse(report)].join('\n'));
+    say([`No group is lost: there is no data loss to accept.\n${summary(report)}`, ...whatElse(report)].join('\n'));
     return { losses, accepted: false };
   }
   say(describeLoss(losses, report.map));
@@ -49,7 +49,8 @@ export async function acceptDataLoss(deps: AcceptLossDeps): Promise<AcceptedLoss
   if (!(await isAgreed(deps))) return { losses, accepted: false };
   await declare(flags, losses);
   say(
-    'The loss is declared, and the cluster goes on with what is left. Status shows it until `dcache cluster recover --acknowledge-loss`.',
+    'The data loss is declared, and the cluster continues with the remaining data. Status shows the loss ' +
+      'until `dcache cluster recover --acknowledge-loss`.',
   );
   return { losses, accepted: true };
 }
@@ -64,7 +65,7 @@ export function whatElse(report: ClusterReport): readonly string[] {
 /** Each step, up to the one that was asked for. */
 export function whoIsNeeded(missing: readonly string[], report: ClusterReport): string {
   const steps = missing.flatMap((nodeId) => toBeginEmpty(nodeId, report, startCommand));
-  const told = `partitions begin empty on ${missing.join(', ')}, so somebody of that name has to be there first`;
+  const told = `partitions restart empty on ${missing.join(', ')}, so a node with that id must be up first`;
   return [`${told}:`, ...steps.map((step) => `  - ${step}`), 'Then run this command again.'].join('\n');
 }
 
@@ -88,14 +89,14 @@ async function declare(flags: AcceptLossDeps['flags'], losses: readonly GroupLos
 async function isAgreed({ confirm, isConfirmed }: AcceptLossDeps): Promise<boolean> {
   if (isConfirmed) return true;
   if (confirm === undefined) {
-    throw new DcacheError('INVALID_ARGUMENT', 'nothing has been given up: say --yes if this is to be lost');
+    throw new DcacheError('INVALID_ARGUMENT', 'no data was discarded: pass --yes to accept the loss');
   }
-  return confirm('Go on without what is lost?');
+  return confirm('Continue without the lost data?');
 }
 
 const FATES: Readonly<Record<string, string>> = {
   kept: 'kept',
-  decoded: 'in part',
+  decoded: 'partly',
   emptied: 'lost',
 };
 
@@ -107,7 +108,7 @@ const FATES: Readonly<Record<string, string>> = {
 export function describeLoss(losses: readonly GroupLossReport[], map: MapReport): string {
   const partitions = Array.from({ length: map.k }, (_, position) => `partition ${position}`);
   const table = plainTable(
-    ['group', 'gone', 'silent', 'still there', ...partitions],
+    ['group', 'lost', 'unreachable', 'intact', ...partitions],
     losses.map(({ group, over, silent, survivors, fates }) => [
       group,
       names(over),
@@ -126,18 +127,21 @@ function sentences(losses: readonly GroupLossReport[], map: MapReport): string[]
   return [
     ...damaged.map(
       ({ group }) =>
-        `In group ${group} no node is gone, but bits have flipped in more than its parity can bear: the keys in what nobody can decode are lost.`,
+        `In group ${group} no node is lost, but more shards are corrupt than its parity tolerates: the keys in ` +
+        'undecodable segments are lost.',
     ),
     `Of the ${total} partitions of the cluster, each with ${share(1, total)} of the slots:`,
-    counted(losses, 'emptied', total, 'begin empty: nobody knows anything of them any more'),
+    counted(losses, 'emptied', total, 'restart empty: none of their data survives'),
     counted(
       losses,
       'decoded',
       total,
-      'keep their newest writes and what can still be decoded; the rest of their keys is gone',
+      'keep their newest writes and what can still be decoded; their other keys are lost',
     ),
     counted(losses, 'kept', total, 'lose nothing'),
-    silent.length === 0 ? '' : `If ${names(silent)} came back first, less would be lost: wait for that if it can be.`,
+    silent.length === 0
+      ? ''
+      : `If ${names(silent)} came back first, less data would be lost: wait for that if possible.`,
   ].filter((line) => line !== '');
 }
 

@@ -90,7 +90,7 @@ export class RecoveryWatch {
   /** Of the whole cluster, or with nothing in it if nobody answered. */
   explain(): Explanation {
     if (this.report === undefined) {
-      return { summary: 'no node answers', missing: [], underWay: [], order: [], toDo: ['start a node'] };
+      return { summary: 'no node is reachable', missing: [], underWay: [], order: [], toDo: ['start a node'] };
     }
     return explain(this.report, recoveryState(this.report, this.goals), startCommand);
   }
@@ -163,6 +163,7 @@ function notThere(nodeId: string, state: readonly RecoveringNode[]): DcacheError
   const names = state.map((node) => node.nodeId).join(', ');
   return new DcacheError(
     'INVALID_ARGUMENT',
-    `the cluster has no node called ${nodeId}; it has ${names}. A new one may join after \`dcache cluster add ${nodeId}\``,
+    `the cluster has no node named ${nodeId}; it has ${names}. A new one may join after \`dcache cluster add ` +
+      `${nodeId}\``,
   );
 }

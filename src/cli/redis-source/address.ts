@@ -40,7 +40,7 @@ export function parseRedisAddress(text: string, otherPassword = ''): RedisAddres
   const isTls = IS_TLS.get(scheme);
   if (isTls === undefined) {
     throw invalid(
-      `${scheme}// cannot be read from; give a file, - for stdin, or a Redis or Valkey: ${REDIS_ADDRESS_FORM}`,
+      `${scheme}// is not supported; give a file, - for stdin, or a Redis or Valkey: ${REDIS_ADDRESS_FORM}`,
     );
   }
   const url = parse(text);
@@ -77,7 +77,7 @@ function decode(text: string): string {
   try {
     return decodeURIComponent(text);
   } catch {
-    throw invalid('in the user or password of the address, % begins a code of two digits: write % itself as %25');
+    throw invalid('in the user or password of the address, % starts a two-digit escape: write % itself as %25');
   }
 }
 

@@ -26,7 +26,7 @@ export class LeftOut {
   private refused = 0;
 
   /** @param reason for other types */
-  constructor(reason = 'dcache does not hold them') {
+  constructor(reason = 'dcache does not support them') {
     this.reason = reason;
   }
 
@@ -44,11 +44,11 @@ export class LeftOut {
   /** For people; no line where nothing was left out. */
   lines(): string[] {
     const lines: string[] = [];
-    if (this.byType.size > 0) lines.push(`${this.types()} left out: ${this.reason}`);
+    if (this.byType.size > 0) lines.push(`${this.types()} skipped: ${this.reason}`);
     if (this.refused > 0) {
       const names = this.named.map(({ key, reason }) => `  ${shorten(presentLine(key))}: ${reason}`);
       const rest = this.refused - this.named.length;
-      lines.push(`${counted(this.refused, 'key', 'keys')} left out, over a limit of dcache:`, ...names);
+      lines.push(`${counted(this.refused, 'key', 'keys')} skipped, over a limit of dcache:`, ...names);
       if (rest > 0) lines.push(`  and ${rest} more`);
     }
     return lines;

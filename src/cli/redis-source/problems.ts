@@ -2,8 +2,7 @@
 import { DcacheError, type ErrorCode } from '../../base/errors.js';
 
 /** What the user of a Redis has to be allowed. */
-const COMMANDS =
-  'SCAN, PTTL, GET, GETRANGE, STRLEN, HSCAN, DUMP and TYPE with all keys, and of a cluster CLUSTER SLOTS';
+const COMMANDS = 'SCAN, PTTL, GET, GETRANGE, STRLEN, HSCAN, DUMP and TYPE on all keys, and CLUSTER SLOTS on a cluster';
 
 interface Problem {
   readonly when: RegExp;
@@ -17,39 +16,41 @@ const CONNECTION_PROBLEMS: readonly Problem[] = [
   {
     when: /^Protocol error/,
     code: 'INVALID_ARGUMENT',
-    say: (name) => `${name} does not speak the Redis protocol; look at the port, and write rediss:// if it wants TLS`,
+    say: (name) => `${name} does not speak the Redis protocol; check the port, and use rediss:// if it requires TLS`,
   },
   {
     when: /ERR_SSL|EPROTO/,
     code: 'INVALID_ARGUMENT',
-    say: (name) => `${name} does not speak TLS as it should; write redis:// if it has none`,
+    say: (name) => `the TLS handshake with ${name} failed; use redis:// if it has no TLS`,
   },
   {
     when: /CERT|SELF_SIGNED|UNABLE_TO_VERIFY|ALTNAME/,
     code: 'INVALID_ARGUMENT',
     say: (name, text) =>
-      `the certificate of ${name} is not trusted (${text}); NODE_EXTRA_CA_CERTS names a file with the authority that signed it`,
+      `the certificate of ${name} is not trusted (${text}); set NODE_EXTRA_CA_CERTS to a file with the CA that ` +
+      'signed it',
   },
   {
     when: /^Socket timeout/,
     code: 'UNREACHABLE',
-    say: (name) => `${name} does not answer any more; --timeout gives it longer`,
+    say: (name) => `${name} stopped responding; raise --timeout to wait longer`,
   },
   {
     when: /ETIMEDOUT/,
     code: 'UNREACHABLE',
-    say: (name) => `${name} does not answer in time; look at the address, and write rediss:// only if it has TLS`,
+    say: (name) => `${name} does not respond in time; check the address, and use rediss:// only if it has TLS`,
   },
   {
     when: /ECONNREFUSED|ENOTFOUND|EAI_AGAIN|EHOSTUNREACH|ENETUNREACH/,
     code: 'UNREACHABLE',
-    say: (name, text) => `no Redis answers at ${name} (${text}); look at the address, and whether it runs`,
+    say: (name, text) => `no Redis is reachable at ${name} (${text}); check the address, and that it is running`,
   },
   {
     when: /^/,
     code: 'UNREACHABLE',
     say: (name, text) =>
-      `the connection to ${name} has ended (${text}); load again when it answers, with rediss:// if it wants TLS`,
+      `the connection to ${name} was closed (${text}); load again when it is reachable, with rediss:// if it ` +
+      'requires TLS',
   },
 ];
 
@@ -59,17 +60,17 @@ const REPLY_PROBLEMS: readonly Problem[] = [
     when: /^NOAUTH/,
     code: 'INVALID_ARGUMENT',
     say: (name) =>
-      `${name} wants a password: redis://:password@host, with a user in front of the colon if there is one`,
+      `${name} requires a password: redis://:password@host, with the user before the colon if there is one`,
   },
   {
     when: /^WRONGPASS|^ERR invalid password|for 'auth'/,
     code: 'INVALID_ARGUMENT',
-    say: (name) => `${name} does not know this user with this password; characters like @ and / are written as % codes`,
+    say: (name) => `${name} rejected the user or password; characters like @ and / must be percent-encoded`,
   },
   {
     when: /^NOPERM/,
     code: 'INVALID_ARGUMENT',
-    say: (name, text) => `the user may not read everything at ${name} (${text}); it needs ${COMMANDS}`,
+    say: (name, text) => `the user lacks read permission at ${name} (${text}); it needs ${COMMANDS}`,
   },
   {
     when: /DB index|SELECT is not allowed/,
@@ -84,14 +85,14 @@ const REPLY_PROBLEMS: readonly Problem[] = [
   {
     when: /^(MOVED|ASK) /,
     code: 'WRONG_NODE',
-    say: (name) => `${name} has handed keys to another node meanwhile; load again when the cluster is at rest`,
+    say: (name) => `${name} migrated keys to another node during the import; load again when the resharding is over`,
   },
   {
     when: /^(CLUSTERDOWN|MASTERDOWN|TRYAGAIN|BUSY)/,
     code: 'UNREACHABLE',
-    say: (name, text) => `${name} cannot answer now (${text}); try again when it can`,
+    say: (name, text) => `${name} is temporarily unavailable (${text}); try again later`,
   },
-  { when: /^/, code: 'INVALID_ARGUMENT', say: (name, text) => `${name} refuses to be read: ${text}` },
+  { when: /^/, code: 'INVALID_ARGUMENT', say: (name, text) => `${name} rejected the read: ${text}` },
 ];
 
 /** @param error of the socket or of its client: never one that the server has answered */

@@ -101,7 +101,7 @@ async function databasesOf({ known }: Primaries, { database }: RedisAddress): Pr
     const told = `${known.name} has keys in database ${beyond.number}, and dcache has databases 0 to ${DATABASES - 1}`;
     throw new DcacheError(
       'INVALID_ARGUMENT',
-      `${told}: load one at a time, which comes into database 0, with its number behind the address`,
+      `${told}: load one database at a time into database 0, by appending its number to the address`,
     );
   }
   return found.filter(({ number }) => number > 0);
@@ -172,7 +172,7 @@ class Primaries {
     if (slotsOf(await askSlots(this.known)) === this.slots) return;
     throw new DcacheError(
       'WRONG_NODE',
-      `slots of the cluster of ${this.known.name} have moved meanwhile; load again when it is at rest`,
+      `slots of the cluster of ${this.known.name} moved during the import; load again when the resharding is over`,
     );
   }
 
@@ -187,7 +187,7 @@ async function openNamed(place: RedisAddress, teller: string, timeoutMs: number)
     return await RedisConnection.open(place, timeoutMs);
   } catch (error) {
     const { code, message } = asDcacheError(error);
-    throw new DcacheError(code, `${message}. ${teller} names it as a node of its cluster, all of which are read`, {
+    throw new DcacheError(code, `${message}. ${teller} lists it as a node of its cluster, and all nodes are read`, {
       cause: error,
     });
   }

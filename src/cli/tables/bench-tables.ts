@@ -16,7 +16,7 @@ export function runTables(report: RunReport): string {
 }
 
 function headline({ workload, load, target, durationMs }: RunReport): string {
-  const how = load.type === 'closed' ? `${load.clients} clients, closed loop` : `${load.perSecond} a second, open loop`;
+  const how = load.type === 'closed' ? `${load.clients} clients, closed loop` : `${load.perSecond} ops/s, open loop`;
   const code = target.k === undefined ? '' : ` RS(${target.k},${target.m})`;
   return `${workload.name} (${workload.distribution}, ${workload.keys} keys, values of ${workload.valueBytes} bytes) for ${durationMs / 1000} s, ${how}, on ${target.mode}${code}, ${target.nodes} nodes`;
 }
@@ -37,7 +37,7 @@ function operationsTables({ byOperation, total }: RunReport): string {
     return [type, ...[meanMs, p50Ms, p90Ms, p99Ms, p999Ms, maxMs].map((ms) => ms.toFixed(2))];
   });
   return [
-    narrowTable(['operation', 'answered', 'a second', 'missing', 'failed'], counts),
+    narrowTable(['operation', 'completed', 'ops/s', 'missing', 'failed'], counts),
     narrowTable(['latency, ms', 'mean', 'p50', 'p90', 'p99', 'p99.9', 'longest'], times),
   ].join('\n\n');
 }
@@ -50,7 +50,7 @@ function failuresOf(failed: Readonly<Record<string, number>>): string {
 }
 
 function nodesTable(nodes: readonly NodeSeries[]): string {
-  const head = ['node', 'CPU, median', 'resident, most', 'store, last', 'sent/s, median', 'to nodes'];
+  const head = ['node', 'CPU, median', 'resident, peak', 'store, last', 'sent/s, median', 'to nodes'];
   return narrowTable(
     head,
     nodes.map(({ nodeId, samples }) => {
@@ -89,10 +89,11 @@ function faultLines({ faults, recoveries, longestStallMs }: RunReport): string[]
       ...faults.map(({ atMs, type, nodes }) => `${seconds(atMs)}: ${type} ${nodes.join('-')}`),
       ...recoveries.map(({ nodeId, restartedAtMs, wholeAtMs }) =>
         wholeAtMs === null
-          ? `${nodeId}, restarted at ${seconds(restartedAtMs)}, did not hold everything again before the run was over`
-          : `${seconds(wholeAtMs)}: whole again, ${seconds(wholeAtMs - restartedAtMs)} after the restart of ${nodeId}`,
+          ? `${nodeId}, restarted at ${seconds(restartedAtMs)}, had not finished its resync when the run ended`
+          : `${seconds(wholeAtMs)}: fully redundant again, ${seconds(wholeAtMs - restartedAtMs)} after the restart ` +
+            `of ${nodeId}`,
       ),
-      `Longest time without an answer: ${longestStallMs.toFixed(0)} ms`,
+      `Longest stall: ${longestStallMs.toFixed(0)} ms`,
     ].join('\n'),
   ];
 }
@@ -101,8 +102,11 @@ function closingLines({ machine, load, target }: RunReport): string {
   const shared = machine.sharedWithNodes ? ' Clients and nodes shared it.' : '';
   const corrected =
     load.type === 'open'
-      ? ' Latencies count from when a request was due.'
-      : ' Closed loop: clients wait while the cluster stalls, so stalls show less in the percentiles than users would feel; --rate shows them.';
-  const proxied = target.proxied ? ' All traffic went through proxies for --cut, which costs time.' : '';
-  return `${machine.cpus} processors (${machine.cpuModel}), Node ${machine.node}, load ${machine.loadAverage.toFixed(1)} at the beginning.${shared}${corrected}${proxied}`;
+      ? " Latencies are measured from each request's scheduled time."
+      : ' Closed loop: clients wait while the cluster stalls, so the percentiles understate stalls; --rate shows them.';
+  const proxied = target.proxied ? ' All traffic went through proxies for --cut, which add latency.' : '';
+  return (
+    `${machine.cpus} cores (${machine.cpuModel}), Node ${machine.node}, load average ` +
+    `${machine.loadAverage.toFixed(1)} at the start.${shared}${corrected}${proxied}`
+  );
 }

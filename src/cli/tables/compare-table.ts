@@ -10,7 +10,11 @@ export function compareTables(report: CompareReport): string {
 
 function headline({ workload, clients, systems, roundMs, warmUpMs }: CompareReport): string {
   const rounds = systems[0]?.rounds.length ?? 0;
-  return `${workload.name} (${workload.keys} keys, values of ${workload.valueBytes} bytes), ${clients} clients, closed loop; ${rounds} rounds of ${roundMs / 1000} s each, taking turns, after ${warmUpMs / 1000} s of warm-up. Medians, least and most in brackets:`;
+  return (
+    `${workload.name} (${workload.keys} keys, values of ${workload.valueBytes} bytes), ${clients} clients, ` +
+    `closed loop; ${rounds} interleaved rounds of ${roundMs / 1000} s each, after ${warmUpMs / 1000} s of ` +
+    'warm-up. Medians, with minimum and maximum in brackets:'
+  );
 }
 
 /** Several tables, so that each fits into 80 columns. */
@@ -19,7 +23,7 @@ function figuresTables({ systems }: CompareReport): string {
     systems.map((system) => [system.name, ...cells(system)]);
   return [
     narrowTable(
-      ['system', 'a second', 'CPU µs each'],
+      ['system', 'ops/s', 'CPU µs per op'],
       rows(({ rounds }) => [
         spread(rounds, ({ perSecond }) => perSecond, 0),
         spread(rounds, ({ cpuMicrosPerOperation }) => cpuMicrosPerOperation, 0),
@@ -30,7 +34,7 @@ function figuresTables({ systems }: CompareReport): string {
       rows(({ rounds }) => [spread(rounds, ({ p50Ms }) => p50Ms, 2), spread(rounds, ({ p99Ms }) => p99Ms, 2)]),
     ),
     narrowTable(
-      ['system', 'tolerates', 'processes', 'bytes an entry', 'growth'],
+      ['system', 'tolerates', 'processes', 'bytes per entry', 'growth'],
       rows(({ tolerates, processes, bytesPerEntry, residentGrowthPerEntry }) => [
         tolerates === 0 ? 'none' : tolerates,
         processes,
@@ -57,9 +61,15 @@ function notes({ machine, rule, systems }: CompareReport): string {
   const versions = [...new Set(systems.map(({ version }) => version))].join('; ');
   return [
     rule,
-    'Tolerates: nodes that may fail at once without a loss of acknowledged writes. memcached and Redis alone keep one copy; Redis with replicas does not fail over by itself. dcache in ecc mode and Redis keep everything in memory, raft mode and etcd flush every write to the disks of a majority.',
-    "Bytes an entry: all processes together, by each system's own accounting after loading (memcached: items without the gaps of its slabs; etcd: pages of its databases, on disk). Growth: the resident memory that loading added, per entry.",
+    'Tolerates: simultaneous node failures without a loss of acknowledged writes. memcached and Redis alone ' +
+      'keep one copy; Redis with replicas runs without Sentinel here, so it does not fail over. dcache in ecc ' +
+      'mode and Redis keep everything in memory; raft mode and etcd flush every write to the disks of a ' +
+      'majority.',
+    "Bytes per entry: all processes together, by each system's own accounting after loading (memcached: " +
+      'items without the gaps of its slabs; etcd: pages of its databases, on disk). Growth: the resident ' +
+      'memory that loading added, per entry.',
     "After the rounds: the data held by each system's own accounting, and the resident memory of all its processes, their fixed cost included. The ratio is the first system's resident memory divided by that of the row.",
-    `Clients and all systems shared ${machine.cpus} processors (${machine.cpuModel}), load ${machine.loadAverage.toFixed(1)} at the beginning, Node ${machine.node}. ${versions}.`,
+    `Clients and all systems shared ${machine.cpus} cores (${machine.cpuModel}), load average ` +
+      `${machine.loadAverage.toFixed(1)} at the start, Node ${machine.node}. ${versions}.`,
   ].join('\n');
 }

@@ -4,9 +4,10 @@ import type { PositionReport } from '../../cluster/map/map-report.js';
 import { plainTable } from './tables.js';
 
 export function mapTable({ map, nodes }: ClusterReport): string {
-  if (map === undefined) return 'raft mode has no map: every node holds every value, and the leader takes the writes';
+  if (map === undefined)
+    return 'raft mode has no cluster map: every node holds every value, and the leader accepts the writes';
   if (map.groups.length === 0)
-    return 'the groups have not been created yet; `dcache cluster status` says what is missing';
+    return 'the groups have not been created yet; `dcache cluster status` shows what is missing';
   const down = new Set(nodes.filter(({ up }) => !up).map(({ nodeId }) => nodeId));
   const roles =
     map.groups[0]?.positions.map(({ role, position }) => (role === 'data' ? `data ${position}` : role)) ?? [];
@@ -17,10 +18,14 @@ export function mapTable({ map, nodes }: ClusterReport): string {
   ]);
   const table = plainTable(['group', 'epoch', ...roles], rows);
   const partitions = map.groups.length * map.k;
-  return `${table}\n\nWho holds which part of a group, and leads it unless another name stands behind.\nRS(${map.k},${map.m}): ${map.groups.length} groups, ${partitions} partitions; map index ${map.mapIndex}`;
+  return (
+    `${table}\n\nEach cell names the node that holds the shard. It is also the primary, unless a second name ` +
+    `follows.\nRS(${map.k},${map.m}): ${map.groups.length} groups, ${partitions} partitions; map index ` +
+    `${map.mapIndex}`
+  );
 }
 
-const STATES: Readonly<Record<string, string>> = { 'in-sync': '', joining: ' refills', out: ' is out' };
+const STATES: Readonly<Record<string, string>> = { 'in-sync': '', joining: ' refills', out: ' is out of sync' };
 
 /** "n2", "n2 down, n3 leads" */
 function cell({ role, holder, state, primary }: PositionReport, down: ReadonlySet<string>): string {

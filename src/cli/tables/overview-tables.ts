@@ -14,15 +14,15 @@ export const COLUMNS: readonly Word[] = [
   'writes/s',
   'p50',
   'p99',
-  'late by',
+  'loop lag',
   'hits',
   'keys',
   'memory',
   'resident',
-  'up for',
+  'uptime',
 ];
 /** What is shown where there is little room, the most important first. */
-const FIRST: readonly Word[] = ['node', 'role', 'reads/s', 'writes/s', 'p99', 'memory', 'resident', 'late by', 'hits'];
+const FIRST: readonly Word[] = ['node', 'role', 'reads/s', 'writes/s', 'p99', 'memory', 'resident', 'loop lag', 'hits'];
 /** Lines that are not rows of the lists: sentences, headings, the table of nodes without its nodes. */
 const OTHER_LINES = 11;
 const LEAST_ROWS = 3;
@@ -44,11 +44,11 @@ export function overviewTables(overview: Overview, room: number, lines: number):
     [...told, ...recovery].join('\n'),
     fittingTable(COLUMNS, [...nodes.map(row), total(overview)], FIRST, room),
     list(
-      ['busy key', 'a second', 'share'],
+      ['hot key', 'ops/s', 'share'],
       busiest.map(({ key, perSecond, share }) => [legible(key, LONGEST_KEY), rate(perSecond), percent(share)]),
     ),
     list(
-      ['slow request', 'took', 'at', 'node', 'key', 'ended'],
+      ['slow request', 'duration', 'time', 'node', 'key', 'result'],
       slow.map(({ type, ms, atMs, nodeId, key, code }) => [
         type,
         time(ms),
@@ -59,10 +59,10 @@ export function overviewTables(overview: Overview, room: number, lines: number):
       ]),
     ),
     list(
-      ['largest found so far', 'size'],
+      ['largest key found', 'size'],
       largest.map(({ key, bytes }) => [legible(key, LONGEST_KEY), presentBytes(bytes)]),
     ),
-    now.failuresPerSecond > 0 ? `${rate(now.failuresPerSecond)} requests a second fail` : '',
+    now.failuresPerSecond > 0 ? `${rate(now.failuresPerSecond)} requests per second fail` : '',
   ]
     .filter((paragraph) => paragraph !== '')
     .join('\n\n');

@@ -11,7 +11,7 @@ export interface ScrubbedNode {
   readonly problem?: string;
 }
 
-const COLUMNS = ['node', 'shards', 'read', 'mended', 'not mended', 'not checked', ''];
+const COLUMNS = ['node', 'shards', 'read', 'repaired', 'not repaired', 'not checked', ''];
 
 export function scrubTable(nodes: readonly ScrubbedNode[]): string {
   return plainTable(COLUMNS, nodes.map(row));
@@ -34,9 +34,10 @@ export function totalOf(parts: readonly ScrubProgress[]): ScrubProgress {
 export function verdictOf({ shards, mended, unmended }: ScrubProgress, isWhole: boolean): string {
   const rest = isWhole ? '' : '; not everything could be checked: scrub again when all nodes are up and in sync';
   if (unmended > 0) {
-    return `${many(unmended, 'shard')} could not be mended: too much of the stripe is wrong or missing${rest}`;
+    return `${many(unmended, 'shard')} could not be repaired: too much of the stripe is corrupt or missing${rest}`;
   }
-  const found = mended === 0 ? `${many(shards, 'shard')} checked, all right` : `${many(mended, 'wrong shard')} mended`;
+  const found =
+    mended === 0 ? `${many(shards, 'shard')} checked, all intact` : `${many(mended, 'corrupt shard')} repaired`;
   return `${found}${rest}`;
 }
 

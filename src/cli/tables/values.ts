@@ -18,9 +18,7 @@ export function printValue(name: string, value: Uint8Array): void {
   else if (isShowable(value))
     process.stdout.write(`${Buffer.from(value).toString()}${value.at(-1) === 10 ? '' : '\n'}`);
   else
-    process.stderr.write(
-      `${name} has ${value.length} bytes that are no text: write them to a file with > or --output\n`,
-    );
+    process.stderr.write(`${name} has ${value.length} bytes of binary data: write them to a file with > or --output\n`);
 }
 
 /** Whether a terminal shows it as it is: UTF-8 without control characters but tabs and line ends. */

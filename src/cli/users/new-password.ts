@@ -12,7 +12,7 @@ import { readValue } from '../flags/read-value.js';
 export async function passwordOfFile(file: string): Promise<string> {
   const text = asText(file === '-' ? await readValue(undefined, '-') : await readOrThrow(file)).replace(/\r?\n$/, '');
   if (text === '') throw refused('is empty');
-  if (/[\r\n]/.test(text)) throw refused('has several lines; a password is one');
+  if (/[\r\n]/.test(text)) throw refused('has several lines; a password must be one line');
   return text;
 }
 
@@ -28,7 +28,7 @@ function asText(bytes: Buffer): string {
   try {
     return new TextDecoder('utf-8', { fatal: true }).decode(bytes);
   } catch {
-    throw refused('is no text');
+    throw refused('is not text');
   }
 }
 
@@ -41,7 +41,8 @@ export async function typedPassword(name: string): Promise<string> {
   if (!process.stdin.isTTY || !process.stderr.isTTY) {
     throw new DcacheError(
       'INVALID_ARGUMENT',
-      `the password of ${name} cannot be typed here, without a terminal: put it in a file, and name that with --new-password-file`,
+      `there is no terminal to prompt for the password of ${name}: put it in a file, and pass that with ` +
+        '--new-password-file',
     );
   }
   const nowhere = new Writable({ write: (_chunk, _encoding, done) => done() });
@@ -51,14 +52,14 @@ export async function typedPassword(name: string): Promise<string> {
     process.stderr.write(question);
     const line = await typed.next();
     process.stderr.write('\n');
-    if (line.done === true) throw new DcacheError('CANCELLED', 'no password was typed: nothing has been changed');
+    if (line.done === true) throw new DcacheError('CANCELLED', 'no password was entered: nothing was changed');
     return line.value;
   };
   try {
     const password = await ask(`New password of ${name}: `);
-    if (password === '') throw new DcacheError('INVALID_ARGUMENT', 'the password is empty: nothing has been changed');
-    if ((await ask('The same again: ')) === password) return password;
-    throw new DcacheError('INVALID_ARGUMENT', 'that was not the same: nothing has been changed');
+    if (password === '') throw new DcacheError('INVALID_ARGUMENT', 'the password is empty: nothing was changed');
+    if ((await ask('Repeat the password: ')) === password) return password;
+    throw new DcacheError('INVALID_ARGUMENT', 'the passwords do not match: nothing was changed');
   } finally {
     lines.close();
   }

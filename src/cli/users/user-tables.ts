@@ -11,7 +11,7 @@ const MAY: Readonly<Record<Role, string>> = {
 };
 
 export const NO_USERS_YET =
-  'There are no users: everybody may do everything. `dcache user set NAME --role admin` adds the first.';
+  'There are no users: authentication is disabled. `dcache user set NAME --role admin` adds the first.';
 
 /** The keys as `--prefix` takes them. */
 export function typedPrefixes({ prefixes }: Pick<UserReport, 'prefixes'>): string[] {
@@ -35,7 +35,7 @@ export function userTable(users: readonly UserReport[]): string {
 }
 
 function proofOf({ passwords, needsNoPassword }: UserReport): string {
-  if (needsNoPassword) return 'nothing: it is whoever names no user';
+  if (needsNoPassword) return 'none: used by unauthenticated clients';
   if (passwords === 0) return 'a certificate';
   return passwords === 1 ? 'a password' : `one of ${passwords} passwords`;
 }
@@ -50,7 +50,10 @@ export function describePermissions(user: UserReport): string {
 export function anonymousAccessNote(before: readonly UserReport[], after: readonly UserReport[]): string | undefined {
   const isOpen = (users: readonly UserReport[]): boolean =>
     users.length === 0 || users.some(({ name, needsNoPassword }) => name === DEFAULT_USER && needsNoPassword);
-  if (after.length === 0) return 'There are no users any more: everybody may do everything.';
+  if (after.length === 0) return 'There are no users any more: authentication is disabled.';
   if (!isOpen(before) || isOpen(after)) return undefined;
-  return 'Clients that name no user are refused from now on. `dcache user set default --role write --no-password` lets them go on.';
+  return (
+    'Unauthenticated clients are rejected from now on. `dcache user set default --role write --no-password` ' +
+    'admits them.'
+  );
 }

@@ -49,7 +49,7 @@ export function checkEccTimings(timings: EccTimings): DcacheError | undefined {
 function reasonAgainst(timings: EccTimings): string | undefined {
   const { heartbeatMs, leaseMs, driftPercent, heartbeatTimeoutMs, linkTimeoutMs, minElectionTimeoutMs } = timings;
   for (const [name, value] of Object.entries(timings) as [string, number][]) {
-    if (!Number.isSafeInteger(value) || value < 0) return `${name} (${value}) must be a whole number from 0`;
+    if (!Number.isSafeInteger(value) || value < 0) return `${name} (${value}) must be a non-negative integer`;
   }
   if (heartbeatMs < 1) return `heartbeatMs (${heartbeatMs}) must be at least 1`;
   if (driftPercent > 50) return `driftPercent (${driftPercent}) must be at most 50`;

@@ -38,7 +38,7 @@ export function decideAdmission(
   const others = answers.filter(({ speaker }) => speaker.incarnation !== self.incarnation);
   for (const { address, speaker } of others) {
     if (speaker.nodeId === self.nodeId) {
-      const message = `a node called ${self.nodeId} runs at ${address} already: stop it, or give this one another --id`;
+      const message = `a node named ${self.nodeId} is already running at ${address}: stop it, or give this one another --id`;
       return { type: 'refused', refusal: { code: 'NODE_ID_IN_USE', message } };
     }
     const refusal = refusePeer(self, speaker);

@@ -69,7 +69,9 @@ export function refusePeer(self: NodeIdentity, other: NodeIdentity): PeerRefusal
   if (other.protocol !== PEER_PROTOCOL) {
     return {
       code: 'CONFIG_INVALID',
-      message: `${self.nodeId} speaks version ${PEER_PROTOCOL} of the protocol between nodes, ${other.nodeId} version ${other.protocol}: run the same version of dcache on both`,
+      message:
+        `${self.nodeId} uses version ${PEER_PROTOCOL} of the peer protocol, ${other.nodeId} version ` +
+        `${other.protocol}: run the same version of dcache on both`,
     };
   }
   if (self.clusterVersion > other.newestVersion) return tooOld(other, self.clusterVersion);
@@ -89,13 +91,17 @@ export function refusePeer(self: NodeIdentity, other: NodeIdentity): PeerRefusal
   if (self.clusterId !== '' && other.clusterId !== '' && self.clusterId !== other.clusterId) {
     return {
       code: 'WRONG_CLUSTER',
-      message: `${self.nodeId} belongs to cluster ${self.clusterId}, ${other.nodeId} to cluster ${other.clusterId}: give one of them another data folder or other --peers`,
+      message:
+        `${self.nodeId} belongs to cluster ${self.clusterId}, ${other.nodeId} to cluster ${other.clusterId}: ` +
+        'give one of them another data directory or other --peers',
     };
   }
   if (self.clusterId === '' && other.clusterId === '' && self.founders !== other.founders) {
     return {
       code: 'CONFIG_INVALID',
-      message: `${self.nodeId} and ${other.nodeId} were started with different lists of first members: give both the same --peers (or --nodes)`,
+      message:
+        `${self.nodeId} and ${other.nodeId} were started with different lists of initial members: give both the ` +
+        'same --peers (or --nodes)',
     };
   }
   return undefined;
@@ -104,6 +110,8 @@ export function refusePeer(self: NodeIdentity, other: NodeIdentity): PeerRefusal
 function tooOld({ nodeId }: NodeIdentity, clusterVersion: number): PeerRefusal {
   return {
     code: 'CONFIG_INVALID',
-    message: `${nodeId} runs a release of dcache that is too old for its cluster, which has gone on to version ${clusterVersion}: start ${nodeId} with release ${releaseOf(clusterVersion)} or later`,
+    message:
+      `${nodeId} runs a release of dcache that is too old for its cluster, which is at version ` +
+      `${clusterVersion}: start ${nodeId} with release ${releaseOf(clusterVersion)} or later`,
   };
 }

@@ -92,7 +92,7 @@ export function moveReason(
 ): string {
   const holders = map.groups[id]?.holders ?? [];
   const from = holders[position];
-  if (from === undefined) return 'its holder is gone';
+  if (from === undefined) return 'its holder is down';
   if (observed.emptying.has(from)) return `${from} is to be removed`;
   const zoneOf = zonesOf(observed);
   const [zone, other] = [zoneOf(from), zoneOf(to)];
@@ -103,7 +103,7 @@ export function moveReason(
   const [more, less] = [from, to]
     .map((nodeId) => burdens.get(nodeId) ?? NO_BURDEN)
     .map(({ data, parity }) => data + parity);
-  return `${from} bears as much as ${more} usual places, ${to} ${less}`;
+  return `${from} carries the load of ${more} average shard positions, ${to} ${less}`;
 }
 
 /** Groups that are yet to be created, with all moves made that would follow at once. */

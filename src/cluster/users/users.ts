@@ -71,7 +71,7 @@ export function requireUsers(clusterVersion: number): void {
   const release = releaseOf(FIRST_VERSION_WITH_USERS);
   throw new DcacheError(
     'NOT_ENOUGH_NODES',
-    `there can be users once every node runs release ${release} or later; \`dcache cluster status\` names those that hold it back`,
+    `users require release ${release} or later on every node; \`dcache cluster status\` lists the older nodes`,
   );
 }
 
@@ -101,12 +101,14 @@ function isInCharge({ role, passwords, needsNoPassword }: User): boolean {
 export function planUserChange(users: Users, change: UserChange): UserCommand {
   const { name, password } = change;
   if (!isUserName(name)) {
-    throw invalid(`"${name}" is not a user name: letters, digits and any of . _ @ -, 64 at most, no sign first`);
+    throw invalid(
+      `"${name}" is not a valid user name: use up to 64 letters, digits and . _ @ -, not starting with punctuation`,
+    );
   }
   const before = users.find((user) => user.name === name);
   const role = change.role ?? before?.role;
   if (role === undefined) {
-    throw invalid(`there is no user ${name} yet: say what he may do, with --role read, write or admin`);
+    throw invalid(`the user ${name} is new: specify --role read, write or admin`);
   }
   if (before === undefined && users.length >= LIMITS.maxUsers) {
     throw invalid(`a cluster has at most ${LIMITS.maxUsers} users; remove one first`);
@@ -144,16 +146,16 @@ function needsNone(name: string, type: 'replace' | 'add' | 'none'): boolean {
 
 function checkSize({ name, prefixes, channels = [], passwords }: User): void {
   if (passwords.length > LIMITS.maxUserPasswords) {
-    throw invalid(`${name} has ${LIMITS.maxUserPasswords} passwords already: set one that replaces them`);
+    throw invalid(`${name} already has ${LIMITS.maxUserPasswords} passwords: set one that replaces them`);
   }
   const all = [...prefixes, ...channels];
   const bytes = all.reduce((sum, prefix) => sum + prefix.length, 0);
   if (all.length > LIMITS.maxUserPrefixes || bytes > LIMITS.maxUserPrefixBytes) {
-    const most = `${LIMITS.maxUserPrefixes} prefixes and patterns of channels, of ${LIMITS.maxUserPrefixBytes} bytes together`;
+    const most = `${LIMITS.maxUserPrefixes} prefixes and channel patterns, of ${LIMITS.maxUserPrefixBytes} bytes in total`;
     throw invalid(`a user has at most ${most}`);
   }
   if (prefixes.some(({ length }) => length === 0))
-    throw invalid('a prefix is empty; without prefixes all keys are meant');
+    throw invalid('a prefix is empty; omit the prefixes to allow all keys');
 }
 
 function checked(users: Users, command: UserCommand): UserCommand {
@@ -161,8 +163,9 @@ function checked(users: Users, command: UserCommand): UserCommand {
   if (applyUserCommand(users, command) !== users) return command;
   throw invalid(
     users.length === 0
-      ? 'the first user has to be an admin with a password: `dcache user set NAME --role admin`. Where clients are to go on without a name, begin with `dcache user set default --role admin --no-password`'
-      : 'nobody could change the users any more: let somebody else be an admin with a password first',
+      ? 'the first user must be an admin with a password: `dcache user set NAME --role admin`. To keep admitting ' +
+          'unauthenticated clients, begin with `dcache user set default --role admin --no-password`'
+      : 'no user could manage the users any more: make another user an admin with a password first',
   );
 }
 

@@ -77,7 +77,7 @@ class PageWalk {
     for (let database = 0; database < 2; database++) {
       const at = META_DATABASES + database * DATABASE_BYTES;
       // Of its flags only the free list's page size marker (integer keys, 0x08) occurs here.
-      if (meta.readUInt16LE(at + DATABASE_FLAGS) & ~0x08) fail('holds a database that is not ours');
+      if (meta.readUInt16LE(at + DATABASE_FLAGS) & ~0x08) fail('holds a database that does not belong to dcache');
       const root = meta.readBigUInt64LE(at + DATABASE_ROOT);
       const depth = meta.readUInt16LE(at + DATABASE_DEPTH);
       if (root === NO_PAGE) continue;
@@ -159,7 +159,7 @@ class PageWalk {
   private readPage(number: number, bytes = this.pageBytes): Buffer {
     const pagesInFile = Math.floor(this.fileBytes / this.pageBytes);
     if (number < META_PAGES || number >= pagesInFile) {
-      fail(`refers to page ${number} but has only ${pagesInFile}: it was cut off, or damaged`);
+      fail(`refers to page ${number} but has only ${pagesInFile}: it is truncated or corrupt`);
     }
     if (this.isReached(number)) fail(`uses page ${number} twice`);
     this.reached[number >> 3] = (this.reached[number >> 3] ?? 0) | (1 << (number % 8));

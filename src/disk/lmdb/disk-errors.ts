@@ -35,11 +35,11 @@ const PROBE_BYTES = 4_096;
 const FAILED_CODES: ReadonlySet<unknown> = new Set(system('EIO'));
 
 const WAY_OUT =
-  'remove it so that this node joins anew and refills from its peers, or put a copy back if there are no peers';
+  'remove it so that this node rejoins and resyncs from its peers, or restore a backup if there are no peers';
 
 /** The data in `folder` cannot be used. `what` is a sentence; the way out is added. */
 export function dataCorrupt(folder: string, what: string, cause?: unknown, wayOut = WAY_OUT): DcacheError {
-  return new DcacheError('DATA_CORRUPT', `data folder ${folder}: ${what}; ${wayOut}`, { cause });
+  return new DcacheError('DATA_CORRUPT', `data directory ${folder}: ${what}; ${wayOut}`, { cause });
 }
 
 /** `error`, which came up while the log in `folder` was being `doing`, as what it means. A DcacheError stays itself. */
@@ -48,19 +48,19 @@ export function diskError(folder: string, doing: string, error: unknown): Dcache
   const code = isRecord(error) ? error['code'] : undefined;
   const reason = reasonOf(error);
   if (DISK_FULL_CODES.has(code)) {
-    const message = `data folder ${folder}: no space left while ${doing}; free some and start the node again`;
+    const message = `data directory ${folder}: no space left while ${doing}; free some and restart the node`;
     return new DcacheError('DISK_FULL', message, { cause: error });
   }
   if (FAILED_CODES.has(code)) {
-    const first = `start the node again first, since the disk may have failed for a moment only; if it goes on, look at the disk, then ${WAY_OUT}`;
+    const first = `restart the node first, since the disk error may be transient; if it recurs, check the disk, then ${WAY_OUT}`;
     return dataCorrupt(folder, `the disk failed while ${doing} (${reason})`, error, first);
   }
   if (CORRUPT_CODES.has(code)) return dataCorrupt(folder, `the log failed while ${doing} (${reason})`, error);
   if (FORBIDDEN_CODES.has(code)) {
-    const message = `data folder ${folder} cannot be used: ${reason}; choose another one or change its permissions`;
+    const message = `data directory ${folder} cannot be used: ${reason}; choose another one or change its permissions`;
     return new DcacheError('CONFIG_INVALID', message, { cause: error });
   }
-  return new DcacheError('INTERNAL', `data folder ${folder}: ${doing} failed: ${reason}`, { cause: error });
+  return new DcacheError('INTERNAL', `data directory ${folder}: ${doing} failed: ${reason}`, { cause: error });
 }
 
 /**

@@ -103,8 +103,8 @@ function holds({ path }: Claim): boolean {
 function inUse(folder: string, { pid }: Claim): DcacheError {
   const message =
     pid === process.pid
-      ? `data folder ${folder} is already open in this process (pid ${pid})`
-      : `data folder ${folder} is held by process ${pid}; stop that node, or give this one its own folder`;
+      ? `data directory ${folder} is already open in this process (pid ${pid})`
+      : `data directory ${folder} is locked by process ${pid}; stop that node, or give this one its own directory`;
   return new DcacheError('NODE_ID_IN_USE', message);
 }
 

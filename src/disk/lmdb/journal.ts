@@ -61,7 +61,7 @@ export class Journal {
   read({ id, fileBytes }: JournalRound): readonly FoundFrame[] {
     if (this.lengthBytes !== fileBytes) throw new DamagedRecord(`has ${this.lengthBytes} of its ${fileBytes} bytes`);
     const journal = Buffer.allocUnsafe(this.lengthBytes);
-    if (readSync(this.fd, journal, 0, journal.length, 0) !== journal.length) throw new DamagedRecord('is cut off');
+    if (readSync(this.fd, journal, 0, journal.length, 0) !== journal.length) throw new DamagedRecord('is truncated');
     const frames: FoundFrame[] = [];
     let at = 0;
     for (;;) {

@@ -190,7 +190,7 @@ export class LmdbRaftLog implements RaftLog {
 
   recordSnapshot(snapshot: Snapshot): void {
     const after = extentWithSnapshot(this.extent, snapshot, (index) => this.termIfStored(index));
-    this.store('naming a snapshot', after);
+    this.store('recording a snapshot', after);
   }
 
   compact(throughIndex: number): void {

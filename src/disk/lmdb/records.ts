@@ -193,7 +193,7 @@ function seal(key: Uint8Array, value: Buffer): Buffer {
 }
 
 function checkSeal(key: Uint8Array, value: Buffer, minimumBytes: number): void {
-  if (value.length < minimumBytes) throw new DamagedRecord(`is cut off after ${value.length} bytes`);
+  if (value.length < minimumBytes) throw new DamagedRecord(`is truncated after ${value.length} bytes`);
   if (value.readUInt32BE(0) !== checksum(key, value)) throw new DamagedRecord('has a wrong checksum');
 }
 

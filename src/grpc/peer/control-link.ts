@@ -88,7 +88,8 @@ export class ControlSendQueue implements Lane, ConnectionListener {
   }
 
   onFrames(frames: readonly Frame[]): boolean {
-    if (frames.some(({ type }) => type !== 'control')) throw new LinkFault('malformed', 'a control link goes one way');
+    if (frames.some(({ type }) => type !== 'control'))
+      throw new LinkFault('malformed', 'a control link is unidirectional');
     this.connection.establish();
     this.onMade();
     return true;

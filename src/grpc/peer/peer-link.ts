@@ -153,9 +153,7 @@ export class PeerLink {
     if (other.raftId === this.peer.raftId) return;
     const { nodeId, raftId, controlAddress } = this.peer;
     const found =
-      other.raftId === 0
-        ? `${other.nodeId} without a place in the cluster`
-        : `${other.nodeId} with raft id ${other.raftId}`;
+      other.raftId === 0 ? `${other.nodeId} without a raft id` : `${other.nodeId} with raft id ${other.raftId}`;
     throw new DcacheError(
       'UNREACHABLE',
       `${controlAddress} should be ${nodeId} with raft id ${raftId}, but is ${found}`,
@@ -236,7 +234,7 @@ class StreamLane implements Lane {
   constructor(client: Client, speaker: () => NodeIdentity, onBroken: (error: Error) => void) {
     this.speaker = speaker;
     this.stream = openMessageStream(client, (error: Error | null) => {
-      onBroken(error ?? new DcacheError('UNREACHABLE', 'the peer ended the stream'));
+      onBroken(error ?? new DcacheError('UNREACHABLE', 'the peer closed the stream'));
     });
     this.stream.on('error', () => undefined); // the callback above is told as well
     this.stream.write({ ...EMPTY_BATCH, speaker: speaker() });

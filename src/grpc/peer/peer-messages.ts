@@ -10,7 +10,7 @@ const MAX_TEXT = 512;
 
 /** Throws INVALID_ARGUMENT when there is no speaker or it is malformed. */
 export function readNodeIdentity(wire: WireSpeaker | undefined): NodeIdentity {
-  if (wire === undefined) throw malformed('the first message of a stream names its sender');
+  if (wire === undefined) throw malformed('the first message of a stream must identify its sender');
   const { nodeId, mode, raftId } = wire;
   if (!isNodeId(nodeId)) throw malformed('malformed node id');
   if (!isMode(mode)) throw malformed('unknown mode');
@@ -51,7 +51,7 @@ export function writeJoinAnswer(answer: JoinAnswer): JoinResponse {
 export function readJoinAnswer(wire: JoinResponse): JoinAnswer {
   const { raftId, clusterId, leaderAddress, founders } = wire;
   if (raftId === 0) return { type: 'ask-leader', controlAddress: leaderAddress === '' ? undefined : leaderAddress };
-  if (!isRaftId(raftId) || founders.length === 0) throw malformed('malformed answer to a join request');
+  if (!isRaftId(raftId) || founders.length === 0) throw malformed('malformed reply to a join request');
   return { type: 'admitted', raftId, clusterId, founders };
 }
 

@@ -97,7 +97,7 @@ export class PeerServer {
       // Who is not listened to hears why when he greets again.
       onRefused: (error) => {
         const level = error instanceof DcacheError ? 'debug' : error instanceof MalformedBytes ? 'warn' : 'error';
-        this.logger[level](errorFields(error), 'what a peer sent could not be taken');
+        this.logger[level](errorFields(error), 'a message from a peer could not be processed');
       },
       onOver: () => this.links.delete(link),
     });
@@ -105,7 +105,7 @@ export class PeerServer {
   }
 
   private ready(): PeerHandler {
-    if (this.handler === undefined) throw new DcacheError('SHUTTING_DOWN', 'this node is starting; ask again');
+    if (this.handler === undefined) throw new DcacheError('SHUTTING_DOWN', 'this node is starting; try again');
     return this.handler;
   }
 
@@ -120,7 +120,7 @@ export class PeerServer {
   /** The peer is told no more of a defect than that this log has it. */
   private refusalOf(error: unknown): ReturnType<typeof toGrpcStatus> {
     if (asDcacheError(error).code === 'INTERNAL')
-      this.logger.error(errorFields(error), 'what a peer sent could not be taken');
+      this.logger.error(errorFields(error), 'a message from a peer could not be processed');
     return toGrpcStatus(error);
   }
 
@@ -131,7 +131,7 @@ export class PeerServer {
         (response) => answer(null, response),
         (error: unknown) => answer(this.refusalOf(error)),
       )
-      .catch((error: unknown) => this.logger.error(errorFields(error), 'an answer to a peer could not be sent'));
+      .catch((error: unknown) => this.logger.error(errorFields(error), 'a reply to a peer could not be sent'));
   }
 
   /**

@@ -84,7 +84,7 @@ function readError({ code, message, newerCode }: WireError): DcacheError {
 export function readReply(wire: WireReply | undefined): WholeReply {
   switch (wire?.$case) {
     case undefined:
-      throw new DcacheError('OUTCOME_UNKNOWN', 'the node answered in a way that this version does not know');
+      throw new DcacheError('OUTCOME_UNKNOWN', 'the node sent a reply that this version does not know');
     case 'error':
       throw readError(wire.value);
     case 'get': {
@@ -155,10 +155,7 @@ function readPart({ reply }: WireEnvelope): KeyReply {
   }
   const part = reply?.$case === 'transaction' ? undefined : readReply(reply);
   if (part === undefined || !isKeyReply(part))
-    throw new DcacheError(
-      'OUTCOME_UNKNOWN',
-      'the node answered a transaction in a way that this version does not know',
-    );
+    throw new DcacheError('OUTCOME_UNKNOWN', 'the node sent a transaction reply that this version does not know');
   return part;
 }
 

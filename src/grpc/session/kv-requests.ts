@@ -91,7 +91,7 @@ function readWhole<T>(bytes: Uint8Array, read: (reader: ByteReader) => T): T {
     return value;
   } catch (error) {
     if (!(error instanceof MalformedBytes)) throw error;
-    throw new DcacheError('INVALID_ARGUMENT', `what is asked of a hash cannot be read: ${error.message}`, {
+    throw new DcacheError('INVALID_ARGUMENT', `the hash operation cannot be decoded: ${error.message}`, {
       cause: error,
     });
   }
@@ -125,7 +125,7 @@ interface WireTimes {
 function readLifetime({ ttlMs, endsAtMs, keepTtl }: WireTimes): Lifetime {
   if (ttlMs === 0 && endsAtMs === undefined && !keepTtl) return FOREVER;
   const given = [ttlMs !== 0, endsAtMs !== undefined, keepTtl].filter(Boolean).length;
-  if (given > 1) throw new DcacheError('INVALID_ARGUMENT', 'ttl_ms, ends_at_ms and keep_ttl exclude each other');
+  if (given > 1) throw new DcacheError('INVALID_ARGUMENT', 'ttl_ms, ends_at_ms and keep_ttl are mutually exclusive');
   if (keepTtl) return { type: 'keep' };
   if (endsAtMs !== undefined) return { type: 'until', atMs: endsAtMs };
   return { type: 'ttl', ttlMs };
@@ -141,10 +141,7 @@ const WIRE_LIFETIME_CONDITIONS: Readonly<Record<LifetimeCondition, WireLifetimeC
 function readLifetimeCondition(wire: WireLifetimeCondition): LifetimeCondition {
   const condition = LIFETIME_CONDITIONS.find((known) => WIRE_LIFETIME_CONDITIONS[known] === wire);
   if (condition === undefined)
-    throw new DcacheError(
-      'INVALID_ARGUMENT',
-      'a condition of the time to live is of a kind that this version does not know',
-    );
+    throw new DcacheError('INVALID_ARGUMENT', 'a TTL condition is of a kind that this version does not know');
   return condition;
 }
 
@@ -153,7 +150,7 @@ function readTransaction({ unchanged, requests, script }: TransactionRequest): K
     // Looked at first: a transaction in a transaction in a transaction would take the stack.
     const part = request?.$case === 'transaction' ? undefined : readRequest(request);
     if (part !== undefined && 'key' in part && part.type !== 'transaction') return part;
-    throw new DcacheError('INVALID_ARGUMENT', 'a transaction is made of requests about one key each');
+    throw new DcacheError('INVALID_ARGUMENT', 'a transaction must consist of single-key requests');
   });
   const seen = unchanged.map(({ key, version, endsAtMs }) => {
     return { key, version, expiresAtMs: endsAtMs === 0 ? null : endsAtMs };

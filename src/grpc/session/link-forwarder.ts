@@ -152,9 +152,9 @@ export class LinkForwarder implements Forwarder {
 
   private note(clientAddress: string, peer: string, { type, cause }: LinkEnd): void {
     const fields = { peer, cause };
-    if (type === 'ended') this.logger.info(fields, 'a forwarding link has ended');
-    else if (type === 'not-made') this.logger.debug(fields, 'a forwarding link cannot be made');
-    else if (type === 'fault') this.logger.warn(fields, 'a forwarding link was given up');
+    if (type === 'ended') this.logger.info(fields, 'a forwarding link was closed');
+    else if (type === 'not-made') this.logger.debug(fields, 'a forwarding link cannot be established');
+    else if (type === 'fault') this.logger.warn(fields, 'a forwarding link was dropped');
     else if (cause !== this.refusals.get(clientAddress)) {
       this.refusals.set(clientAddress, cause);
       this.logger.warn(fields, 'a forwarding link was refused');

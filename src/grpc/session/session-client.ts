@@ -366,7 +366,7 @@ export class SessionClient {
     this.linkVersion = 0;
     const quiet = new QuietConnection(client, (stands) => {
       if (stands) this.flush();
-      else this.leave(stream, new DcacheError('UNREACHABLE', `${this.address} has gone without a word`));
+      else this.leave(stream, new DcacheError('UNREACHABLE', `${this.address} stopped responding`));
     });
     this.quiet = quiet;
     let heard = false;
@@ -392,7 +392,7 @@ export class SessionClient {
       if (!heard && message.includes(REFUSED)) this.letGo(stream, () => new DcacheError('UNREACHABLE', message));
       else this.onBroken(stream, message);
     });
-    stream.on('end', () => this.onBroken(stream, `${this.address} ended the session`));
+    stream.on('end', () => this.onBroken(stream, `${this.address} closed the session`));
   }
 
   /** The node has not looked at anything. */
@@ -405,7 +405,7 @@ export class SessionClient {
   /** The address belongs to another cluster. It has done nothing: the first message has named the cluster that was meant. */
   private onStranger(stream: Stream): void {
     if (this.stream !== stream) return;
-    const message = `${this.address} belongs to another cluster than ${this.bond.id}, which was asked before`;
+    const message = `${this.address} does not belong to cluster ${this.bond.id}, to which this client first connected`;
     this.leave(stream, new DcacheError('UNREACHABLE', message));
     this.failWaiting(new DcacheError('UNREACHABLE', message));
   }
@@ -459,7 +459,7 @@ export class SessionClient {
 
   /** Everything that the node has done is answered. */
   private onClosing(stream: Stream): void {
-    this.leave(stream, new DcacheError('SHUTTING_DOWN', `${this.address} is stopping; ask another node`));
+    this.leave(stream, new DcacheError('SHUTTING_DOWN', `${this.address} is stopping; try another node`));
   }
 
   private letGo(stream: Stream, errorFor: (open: Open) => DcacheError): void {
@@ -516,7 +516,7 @@ export class SessionClient {
   private timeoutOf(open: Open): DcacheError {
     const hasWaited = !open.mayHaveApplied && !open.announced && this.stream !== undefined;
     if (!hasWaited || this.heardAtMs < open.startedAtMs) return timeoutError(open, this.address, open.timeoutMs);
-    const others = `${this.sentRequests} requests to ${this.address} are under way and ${this.queue.length} wait`;
-    return new DcacheError('OVERLOADED', `not sent within ${open.timeoutMs} ms: ${others}; ask for less at a time`);
+    const others = `${this.sentRequests} requests to ${this.address} are in flight and ${this.queue.length} are queued`;
+    return new DcacheError('OVERLOADED', `not sent within ${open.timeoutMs} ms: ${others}; reduce the concurrency`);
   }
 }

@@ -38,7 +38,7 @@ export class SessionDownloads {
     if (valueBytes > LIMITS.maxValueBytes) {
       throw new DcacheError(
         'OUTCOME_UNKNOWN',
-        `the node answers with a value of ${valueBytes} bytes, above all limits`,
+        `the node replied with a value of ${valueBytes} bytes, which exceeds the limit`,
       );
     }
     const download: Download = { reply, request, giveBack: () => undefined };

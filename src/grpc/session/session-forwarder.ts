@@ -37,7 +37,7 @@ export class SessionForwarder implements Forwarder {
     used.usedAtMs = performance.now();
     const { pending } = used.session;
     if (pending >= LIMITS.maxRequestsInFlight) {
-      const inProgress = `${pending} requests to ${clientAddress} are under way, the limit is ${LIMITS.maxRequestsInFlight}`;
+      const inProgress = `${pending} requests to ${clientAddress} are in flight, the limit is ${LIMITS.maxRequestsInFlight}`;
       return caller.onFailure(new DcacheError('OVERLOADED', `${inProgress}; wait for some of them`));
     }
     used.session.execute(request, timeoutMs, true).then(

@@ -155,7 +155,7 @@ export class SessionServer {
     try {
       this.deps.service.checkFounded(this.clusterId);
       if (forwarded && !this.deps.authContext.mayForward)
-        throw new DcacheError('NOT_ALLOWED', 'only nodes of this cluster forward requests');
+        throw new DcacheError('NOT_ALLOWED', 'only nodes of this cluster may forward requests');
       this.deps.authContext.checkConnection(forwarded);
       const request = readRequest(wire);
       if (valueBytes > 0) this.uploads.announce(id, request, valueBytes, timeoutMs, forwarded);

@@ -84,10 +84,10 @@ export class SessionUploads {
    */
   announce(id: number, request: KvRequest, valueBytes: number, timeoutMs: number, forwarded: boolean): void {
     if (request.type !== 'set' && request.type !== 'append') {
-      throw new DcacheError('INVALID_ARGUMENT', `a ${request.type} has no value that could follow`);
+      throw new DcacheError('INVALID_ARGUMENT', `a ${request.type} has no value that could be streamed`);
     }
     if (request.value.length > 0)
-      throw new DcacheError('INVALID_ARGUMENT', 'a value that follows is not in its request');
+      throw new DcacheError('INVALID_ARGUMENT', 'a streamed value must not also be in its request');
     this.deps.check(request, valueBytes);
     if (this.uploads.size >= LIMITS.maxAnnouncedValues) {
       throw new DcacheError(
@@ -109,7 +109,8 @@ export class SessionUploads {
     if (budgets.waitingBytes + value.length > LIMITS.maxRequestBytesInFlight) {
       throw new DcacheError(
         'OVERLOADED',
-        `values of ${budgets.waitingBytes} bytes wait on this node, the limit is ${LIMITS.maxRequestBytesInFlight}; send again a little later`,
+        `values of ${budgets.waitingBytes} bytes are queued on this node, the limit is ` +
+          `${LIMITS.maxRequestBytesInFlight}; retry shortly`,
       );
     }
     const upload = this.begin(id, request, timeoutMs, forwarded);
@@ -187,9 +188,9 @@ export class SessionUploads {
     const isGranted = this.uploads.get(id)?.isGranted === true;
     this.drop(id);
     const what = isGranted
-      ? `the value had not come within ${timeoutMs} ms`
-      : `there was no memory for the value within ${timeoutMs} ms: too many large values are under way`;
-    this.deps.onRefused(id, new DcacheError('OVERLOADED', `${what}; nothing is done, send it again with more time`));
+      ? `the value did not arrive within ${timeoutMs} ms`
+      : `there was no memory for the value within ${timeoutMs} ms: too many large values are in flight`;
+    this.deps.onRefused(id, new DcacheError('OVERLOADED', `${what}; nothing was changed, retry with a longer timeout`));
   }
 
   private forget(id: number, upload: Upload): void {

@@ -115,7 +115,7 @@ export class IncomingValues {
     if (data.length === 0 || received + data.length > value.length) {
       throw new DcacheError(
         'INVALID_ARGUMENT',
-        `a piece of ${data.length} bytes does not fit: ${received} of the ${value.length} that were announced have come`,
+        `a chunk of ${data.length} bytes does not fit: ${received} of the ${value.length} announced bytes have arrived`,
       );
     }
     value.set(data, received);

@@ -78,7 +78,7 @@ export class Connection {
   private waitingBytes = 0;
   private open = true;
   private fault: LinkFault | undefined;
-  private cause = 'the other end closed it';
+  private cause = 'the peer closed it';
   /** Read since the socket was last found empty, or had to wait for its next turn. */
   private readBytes = 0;
   /** Since the last pulse. */
@@ -93,7 +93,7 @@ export class Connection {
     this.scheduler = scheduler;
     this.listener = listener;
     this.cancelTimer = scheduler.after(timings.greetingMs, () => {
-      this.fail(new LinkFault('silent', `no greeting within ${timings.greetingMs} ms`));
+      this.fail(new LinkFault('silent', `no handshake within ${timings.greetingMs} ms`));
     });
     if (typeof socket === 'function') this.socket = socket(this.reading());
     else {
@@ -250,7 +250,7 @@ export class Connection {
     this.silentPulses = this.lifeSigns > 0 ? 0 : this.silentPulses + 1;
     this.lifeSigns = 0;
     if (this.silentPulses > MAX_SILENT_PULSES) {
-      this.fail(new LinkFault('silent', `nothing was heard for ${this.silentPulses * this.timings.keepaliveMs} ms`));
+      this.fail(new LinkFault('silent', `nothing was received for ${this.silentPulses * this.timings.keepaliveMs} ms`));
       return;
     }
     if (this.pings) this.socket.write(PING);

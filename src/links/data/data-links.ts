@@ -257,7 +257,9 @@ class OutboundLink {
     assert(sizeBytes <= LIMITS.maxDataMessageBytes, 'a data message fits its bound');
     const backlogBytes = this.outboxBytes + this.connection.backlogBytes + sizeBytes;
     if (backlogBytes > LIMITS.maxLinkBacklogBytes) {
-      this.connection.fail(new LinkFault('backlog', `${backlogBytes} bytes were waiting for ${connectedTo.nodeId}`));
+      this.connection.fail(
+        new LinkFault('backlog', `the backlog reached ${backlogBytes} bytes for ${connectedTo.nodeId}`),
+      );
       return;
     }
     if (isBulk(message)) {
@@ -309,7 +311,7 @@ class OutboundLink {
         return true;
       }
       if ((type !== 'greeting' && type !== 'forwarding') || this.to !== undefined) {
-        throw new LinkFault('malformed', `a frame of type ${type} where none is expected`);
+        throw new LinkFault('malformed', `an unexpected frame of type ${type}`);
       }
       this.onGreeting(payload, type);
       if (!this.connection.isOpen) return true;

@@ -89,14 +89,17 @@ export function emptyFrame(type: FrameType): Uint8Array {
 
 /** @throws LinkFault when these are not the first bytes of a frame, or of one with a payload above the bound */
 export function readHeader(header: Uint8Array, maxPayloadBytes: number): FrameHeader {
-  if (header[0] !== MARK) throw new LinkFault('garbage', 'what came is not a frame of a data link');
+  if (header[0] !== MARK) throw new LinkFault('garbage', 'the received data is not a data link frame');
   if (wordAt(header, 12) !== checksumOf(header, 0, 12)) {
     throw new LinkFault('checksum', 'the checksum of a header is wrong');
   }
   const version = header[1];
   const type = TYPES[header[2] ?? 0];
   if (version !== DATA_LINK_VERSION && type !== 'refusal') {
-    throw new LinkFault('version', `version ${version} of the data link is spoken there, ${DATA_LINK_VERSION} here`);
+    throw new LinkFault(
+      'version',
+      `the peer uses version ${version} of the data link protocol, this node version ${DATA_LINK_VERSION}`,
+    );
   }
   if (type === undefined) throw new LinkFault('malformed', `a frame of unknown type ${header[2]}`);
   const payloadBytes = wordAt(header, 4) >>> 0;

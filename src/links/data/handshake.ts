@@ -49,15 +49,19 @@ export function refuseHandshake(self: LinkSelf, other: Handshake): Refusal | und
     return { reason: 'not-founded', message: `${nodeId} does not belong to a cluster yet` };
   }
   if (other.clusterId !== clusterId) {
-    const message = `${self.nodeId} belongs to cluster ${clusterId}, ${other.nodeId} to cluster ${other.clusterId}: give one of them another data folder or other addresses`;
+    const message =
+      `${self.nodeId} belongs to cluster ${clusterId}, ${other.nodeId} to cluster ${other.clusterId}: give one ` +
+      'of them another data directory or other addresses';
     return { reason: 'cluster', message };
   }
   if (other.to !== self.nodeId || other.nodeId === self.nodeId) {
-    const message = `${other.nodeId} looks for ${other.to}, but this is ${self.nodeId}: the data address of one of them is wrong`;
+    const message = `${other.nodeId} expects ${other.to}, but this is ${self.nodeId}: the data address of one of them is wrong`;
     return { reason: 'node', message };
   }
   if (other.k !== self.k || other.m !== self.m) {
-    const message = `${self.nodeId} codes ${self.k}+${self.m}, ${other.nodeId} ${other.k}+${other.m}: start all nodes of a cluster with the same code`;
+    const message =
+      `${self.nodeId} uses the code ${self.k}+${self.m}, ${other.nodeId} ${other.k}+${other.m}: start all ` +
+      'nodes of a cluster with the same k and m';
     return { reason: 'code', message };
   }
   return undefined;
@@ -65,7 +69,9 @@ export function refuseHandshake(self: LinkSelf, other: Handshake): Refusal | und
 
 /** What to tell an end that speaks another version. */
 export function refuseVersion(self: LinkSelf): Refusal {
-  const message = `${self.nodeId} speaks version ${DATA_LINK_VERSION} of the data link: run the same version of dcache on both`;
+  const message =
+    `${self.nodeId} uses version ${DATA_LINK_VERSION} of the data link protocol: run the same version of ` +
+    'dcache on both';
   return { reason: 'version', message };
 }
 
@@ -154,7 +160,7 @@ function readSmall<T>(payload: Uint8Array, read: (reader: ByteReader) => T): T {
     return result;
   } catch (error) {
     if (error instanceof MalformedBytes)
-      throw new LinkFault('malformed', `a greeting cannot be read: ${error.message}`);
+      throw new LinkFault('malformed', `a handshake cannot be decoded: ${error.message}`);
     throw error;
   }
 }

@@ -142,7 +142,7 @@ export class InboundLink {
       } else if (type === 'messages' && this.greeted !== undefined) {
         record.received.bytes.add(payload.length);
         messages = messages.length === 0 ? messagesIn(payload) : messages.concat(messagesIn(payload));
-      } else throw new LinkFault('malformed', `a frame of type ${type} where none is expected`);
+      } else throw new LinkFault('malformed', `an unexpected frame of type ${type}`);
     }
     if (this.greeted === undefined || messages.length === 0) return true;
     record.received.messages.add(messages.length);
@@ -189,7 +189,7 @@ export class InboundLink {
     this.connection = undefined;
     this.greeted = undefined;
     if (fault !== undefined) record.noteFault(peer.nodeId, fault);
-    if (greeted === undefined) record.logger.debug({ peer: peer.nodeId, cause }, 'data link cannot be made');
+    if (greeted === undefined) record.logger.debug({ peer: peer.nodeId, cause }, 'data link cannot be established');
     else {
       record.logger.info({ peer: peer.nodeId, cause }, 'data link disconnected');
       // One that breaks as soon as it stands is not made again at full speed.

@@ -40,7 +40,7 @@ export class LinkRecord {
   noteFault(peer: string, { reason, message }: LinkFault): void {
     if (reason === 'version') this.countRefusal('version');
     else this.metrics.counter('dataLinkFaults', { reason }).add();
-    this.warn(peer, { peer, reason, cause: message }, 'a data link was given up');
+    this.warn(peer, { peer, reason, cause: message }, 'a data link was dropped');
   }
 
   countRefusal(reason: Refusal['reason']): void {

@@ -210,9 +210,9 @@ export function readAnswer(reader: ByteReader): Answer {
         entries.push({ key, value, version, ttlMs: readTime(reader) });
       }
       for (let left = kind === ANSWER.scan ? 0 : reader.varint(); left > 0; left--) {
-        const encodedReply = reader.varint();
-        const place = kind === SCAN_WITH_COLLECTIONS ? Math.floor(encodedReply / COLLECTION_STEP) : encodedReply;
-        const of = readCollection(kind === SCAN_WITH_COLLECTIONS ? encodedReply % COLLECTION_STEP : 0);
+        const encoded = reader.varint();
+        const place = kind === SCAN_WITH_COLLECTIONS ? Math.floor(encoded / COLLECTION_STEP) : encoded;
+        const of = readCollection(kind === SCAN_WITH_COLLECTIONS ? encoded % COLLECTION_STEP : 0);
         const entry = entries[place];
         if (entry === undefined) throw new MalformedBytes('a hash that is no entry of its page');
         entries[place] = { ...entry, isHash: true, ...(of === 'hash' ? {} : { of }) };

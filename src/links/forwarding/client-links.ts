@@ -98,7 +98,7 @@ export class ClientLinks {
   ): ConnectionListener | undefined {
     if (address === '') return this.links.take(connection, { name: authContext.address, authContext, forwards: false });
     if (authContext.mayForward) return this.links.take(connection, { name: address, authContext, forwards: true });
-    throw new DcacheError('NOT_ALLOWED', 'only nodes of this cluster pass on the requests of others');
+    throw new DcacheError('NOT_ALLOWED', 'only nodes of this cluster may forward requests');
   }
 
   private takeNear(connection: Connection, authContext: AuthContext): ConnectionListener {
@@ -134,7 +134,7 @@ export class ClientLinks {
     if (this.pubSub === undefined) return undefined;
     if (address === '') return linkSubscriberOf(this.pubSub, connection, authContext);
     if (authContext.mayForward) return this.pubSub.take(connection, address);
-    throw new DcacheError('NOT_ALLOWED', 'only nodes of this cluster tell one another what was published');
+    throw new DcacheError('NOT_ALLOWED', 'only nodes of this cluster may relay published messages');
   }
 }
 
@@ -151,7 +151,7 @@ class Arrival implements ConnectionListener {
     const [first] = frames;
     const isGreeting = first?.type === 'client' || first?.type === 'pubsub' || first?.type === 'near';
     if (!isGreeting || frames.length > 1 || this.hasGreeted) {
-      throw new LinkFault('malformed', 'a client greets once, and waits for the answer');
+      throw new LinkFault('malformed', 'a client must send one handshake and wait for the reply');
     }
     this.hasGreeted = true;
     this.onGreeting(first.type, readClientHandshake(first.payload));

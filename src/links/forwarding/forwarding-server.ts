@@ -41,7 +41,7 @@ export class ForwardingServer {
     if (this.stopping) return undefined;
     const link = new AnsweringLink(connection, this.service, asker, this.scheduler, (fault) => {
       this.links.delete(link);
-      if (fault !== undefined) this.logger.warn({ peer: asker.name, ...errorFields(fault) }, 'a link was given up');
+      if (fault !== undefined) this.logger.warn({ peer: asker.name, ...errorFields(fault) }, 'a link was dropped');
       if (this.links.size === 0) this.onEmpty?.();
     });
     this.links.add(link);
@@ -124,7 +124,7 @@ class AnsweringLink implements ConnectionListener {
     const { authContext, forwards } = this.asker;
     if (authContext.mustComeAgain || (forwards && !authContext.mayForward)) this.shutDown();
     for (const { type, payload } of frames) {
-      if (type !== 'requests') throw new LinkFault('malformed', `a frame of type ${type} where none is expected`);
+      if (type !== 'requests') throw new LinkFault('malformed', `an unexpected frame of type ${type}`);
       if (this.stopping) continue;
       for (const asked of requestsIn(payload)) this.serve(asked);
     }
@@ -188,7 +188,7 @@ class AnsweringLink implements ConnectionListener {
     connection.send(answers.take(), this.onLeft);
     const { backlogBytes } = connection;
     if (backlogBytes <= LIMITS.maxLinkBacklogBytes) return;
-    connection.fail(new LinkFault('backlog', `${backlogBytes} bytes of answers were waiting`));
+    connection.fail(new LinkFault('backlog', `the backlog of replies reached ${backlogBytes} bytes`));
   }
 
   private maybeEnd(): void {

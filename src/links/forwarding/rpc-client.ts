@@ -133,9 +133,9 @@ export class RpcClient implements ConnectionListener {
     const bytes = requestBytes(request) + REQUEST_OVERHEAD_BYTES;
     const waitingBytes = this.queueBytes + this.connection.backlogBytes;
     if (this.pending >= LIMITS.maxRequestsInFlight || waitingBytes + bytes > LIMITS.maxForwardBacklogBytes) {
-      const told = `${this.pending} requests to ${this.name} are under way and ${waitingBytes} bytes wait to be sent`;
+      const told = `${this.pending} requests to ${this.name} are in flight and ${waitingBytes} bytes are queued`;
       const limits = `the limits are ${LIMITS.maxRequestsInFlight} and ${LIMITS.maxForwardBacklogBytes}`;
-      return caller.onFailure(new DcacheError('OVERLOADED', `${told}, ${limits}; send again a little later`));
+      return caller.onFailure(new DcacheError('OVERLOADED', `${told}, ${limits}; retry shortly`));
     }
     this.usedMs = this.deps.scheduler.nowMs();
     const deadlineMs = this.usedMs + timeoutMs + GRACE_MS;
@@ -175,7 +175,7 @@ export class RpcClient implements ConnectionListener {
           isKept ||= hasBytes(answer);
         }
       } else if (type === 'closing' && this.greeted) this.onClosing();
-      else throw new LinkFault('malformed', `a frame of type ${type} where none is expected`);
+      else throw new LinkFault('malformed', `an unexpected frame of type ${type}`);
     }
     return !isKept;
   }
@@ -202,7 +202,7 @@ export class RpcClient implements ConnectionListener {
 
   private onAnswer(id: number, answer: Answer): void {
     const open = this.written[id];
-    if (open === undefined) throw new LinkFault('malformed', `an answer to ${id}, which was not asked`);
+    if (open === undefined) throw new LinkFault('malformed', `a reply to the unknown request ${id}`);
     this.written[id] = undefined;
     this.freeIds.push(id);
     if (this.queue.length > 0) this.flushLater();
@@ -219,7 +219,7 @@ export class RpcClient implements ConnectionListener {
   /** Everything that the node has done is answered. */
   private onClosing(): void {
     this.connection.close();
-    this.failAll(() => new DcacheError('SHUTTING_DOWN', `${this.name} is stopping; ask another node`));
+    this.failAll(() => new DcacheError('SHUTTING_DOWN', `${this.name} is stopping; try another node`));
   }
 
   private flushLater(): void {
@@ -289,7 +289,7 @@ export class RpcClient implements ConnectionListener {
       if (this.pending > 0) this.sweepLater();
       // Whoever lives answers in time, if only to refuse.
       const isDeaf = !this.hasFreeId && this.written.every((open) => open === undefined || open === 'given-up');
-      if (isDeaf) this.connection.fail(new LinkFault('silent', `${this.name} answers nothing`));
+      if (isDeaf) this.connection.fail(new LinkFault('silent', `${this.name} does not respond`));
     });
   }
 

@@ -70,12 +70,12 @@ export class NearEnd<Said, Heard> implements ConnectionListener {
     connection.send(frame);
     const { backlogBytes } = connection;
     if (backlogBytes > LIMITS.maxLinkBacklogBytes)
-      connection.fail(new LinkFault('backlog', `${backlogBytes} bytes were waiting`));
+      connection.fail(new LinkFault('backlog', `the backlog reached ${backlogBytes} bytes`));
   }
 
   onFrames(frames: readonly Frame[]): boolean {
     for (const { type, payload } of frames) {
-      if (type !== 'messages') throw new LinkFault('malformed', `a frame of type ${type} where none is expected`);
+      if (type !== 'messages') throw new LinkFault('malformed', `an unexpected frame of type ${type}`);
       for (const message of messagesIn(this.hears, payload))
         if (this.connection.isOpen) this.listener.onMessage(message);
     }

@@ -52,7 +52,8 @@ export function linkSubscriberOf(pubSub: PubSub, connection: Connection, authCon
       stop(question.number);
       return DONE;
     }
-    if (question.type !== 'publish') throw new DcacheError('NOT_ALLOWED', 'only nodes of this cluster ask that');
+    if (question.type !== 'publish')
+      throw new DcacheError('NOT_ALLOWED', 'only nodes of this cluster may send that request');
     const { isSharded, channel, data } = question;
     authContext.may('write');
     requireName(channel);

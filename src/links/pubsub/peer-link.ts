@@ -116,7 +116,7 @@ export class PeerLink implements ConnectionListener, WaitQueueOwner {
         this.refusalText = readRefusal(payload).message;
         this.connection.close();
       } else if (type === 'closing') this.connection.close();
-      else throw new LinkFault('malformed', `a frame of type ${type} where none is expected`);
+      else throw new LinkFault('malformed', `an unexpected frame of type ${type}`);
     }
     return !isKept;
   }
@@ -136,7 +136,7 @@ export class PeerLink implements ConnectionListener, WaitQueueOwner {
       this.connection.send(this.batch.take('requests'));
       const { backlogBytes } = this.connection;
       if (backlogBytes <= LIMITS.maxLinkBacklogBytes + LIMITS.maxRedisRequestBytes) return;
-      this.connection.fail(new LinkFault('backlog', `${backlogBytes} bytes of messages were waiting`));
+      this.connection.fail(new LinkFault('backlog', `the backlog of messages reached ${backlogBytes} bytes`));
     });
   }
 }

@@ -120,8 +120,7 @@ export class PubSub {
     return this.deps.setKeyEvents(letters, async (leader) => {
       const answer = await this.linkTo(leader)?.ask({ type: 'notify', letters });
       // To set it twice does no harm.
-      if (answer === undefined)
-        throw new DcacheError('NO_LEADER', `the leader, ${leader}, has not answered; try again`);
+      if (answer === undefined) throw new DcacheError('NO_LEADER', `the leader, ${leader}, has not replied; try again`);
       if (answer.failure !== undefined) throw answer.failure;
     });
   }
@@ -160,7 +159,7 @@ export class PubSub {
         keeper.close();
         interest.close();
         if (this.heardBy.get(from) === connection) this.heardBy.delete(from);
-        if (fault !== undefined) this.deps.logger.warn({ peer: from, cause: fault.message }, 'a link was given up');
+        if (fault !== undefined) this.deps.logger.warn({ peer: from, cause: fault.message }, 'a link was dropped');
         if (!this.here.isEmpty) this.checkLater();
       },
     });
@@ -209,7 +208,7 @@ export class PubSub {
       case 'notifies':
         return this.notifications.untilSetting(question.letters).then(() => NOTHING);
       default:
-        throw new DcacheError('INVALID_ARGUMENT', `a node has no ${question.type} for another one`);
+        throw new DcacheError('INVALID_ARGUMENT', `a node does not serve ${question.type} for another node`);
     }
   }
 

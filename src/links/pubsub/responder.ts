@@ -26,7 +26,7 @@ export class PubSubResponder implements ConnectionListener {
 
   onFrames(frames: readonly Frame[]): boolean {
     for (const { type, payload } of frames) {
-      if (type !== 'requests') throw new LinkFault('malformed', `a frame of type ${type} where none is expected`);
+      if (type !== 'requests') throw new LinkFault('malformed', `an unexpected frame of type ${type}`);
       for (const [number, question] of questionsIn(payload)) this.take(number, question);
     }
     return true;
@@ -70,7 +70,7 @@ export class PubSubResponder implements ConnectionListener {
       if (!this.messages.isEmpty) connection.send(this.messages.take('messages'));
       const { backlogBytes } = connection;
       if (backlogBytes <= LIMITS.maxLinkBacklogBytes + LIMITS.maxRedisRequestBytes) return;
-      connection.fail(new LinkFault('backlog', `${backlogBytes} bytes were waiting`));
+      connection.fail(new LinkFault('backlog', `the backlog reached ${backlogBytes} bytes`));
     });
   }
 }

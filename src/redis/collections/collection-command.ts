@@ -40,7 +40,7 @@ export function handlerCommand(group: CommandGroup, row: HandlerRow): Command {
 class TooLargeForOneStep extends CommandError {
   constructor() {
     const most = LIMITS.maxTransactionBytes;
-    super(`ERR the command would read or write more than ${most} bytes in one step; nothing is done`);
+    super(`ERR the command would read or write more than ${most} bytes atomically; nothing was changed`);
   }
 }
 

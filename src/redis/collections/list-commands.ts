@@ -323,7 +323,7 @@ const ROWS: readonly CommandRow[] = [
     flags: ['readonly', 'fast'],
     since: '1.0.0',
     usage: 'key',
-    summary: 'How many elements a list has',
+    summary: 'Returns the length of a list',
     plan: length,
   },
 ];
@@ -335,7 +335,7 @@ const COURSES: readonly HandlerRow[] = [
     flags: [...WRITE, 'fast'],
     since: '1.0.0',
     usage: 'key element [element ...]',
-    summary: 'Adds elements in front, one after the other, and tells how many there are then',
+    summary: 'Prepends elements one by one, and returns the new length',
     handler: pushing('left'),
   },
   {
@@ -344,7 +344,7 @@ const COURSES: readonly HandlerRow[] = [
     flags: [...WRITE, 'fast'],
     since: '1.0.0',
     usage: 'key element [element ...]',
-    summary: 'Adds elements at the end',
+    summary: 'Appends elements, and returns the new length',
     handler: pushing('right'),
   },
   {
@@ -353,7 +353,7 @@ const COURSES: readonly HandlerRow[] = [
     flags: [...WRITE, 'fast'],
     since: '2.2.0',
     usage: 'key element [element ...]',
-    summary: 'As LPUSH, where there is a list already',
+    summary: 'Like LPUSH, but only if the list exists',
     handler: pushing('left', true),
   },
   {
@@ -362,7 +362,7 @@ const COURSES: readonly HandlerRow[] = [
     flags: [...WRITE, 'fast'],
     since: '2.2.0',
     usage: 'key element [element ...]',
-    summary: 'As RPUSH, where there is a list already',
+    summary: 'Like RPUSH, but only if the list exists',
     handler: pushing('right', true),
   },
   {
@@ -371,7 +371,7 @@ const COURSES: readonly HandlerRow[] = [
     flags: ['write', 'fast'],
     since: '1.0.0',
     usage: 'key [count]',
-    summary: 'Takes elements from the front',
+    summary: 'Pops elements from the head',
     delivers: 'wholeCount',
     handler: popping('left'),
   },
@@ -381,7 +381,7 @@ const COURSES: readonly HandlerRow[] = [
     flags: ['write', 'fast'],
     since: '1.0.0',
     usage: 'key [count]',
-    summary: 'Takes elements from the end, the last one first',
+    summary: 'Pops elements from the tail, the last one first',
     delivers: 'wholeCount',
     handler: popping('right'),
   },
@@ -391,7 +391,7 @@ const COURSES: readonly HandlerRow[] = [
     flags: READ,
     since: '1.0.0',
     usage: 'key index',
-    summary: 'The element at a place; -1 is the last one',
+    summary: 'Returns the element at an index; -1 is the last one',
     handler: at,
   },
   {
@@ -400,7 +400,7 @@ const COURSES: readonly HandlerRow[] = [
     flags: READ,
     since: '1.0.0',
     usage: 'key start stop',
-    summary: 'The elements from one place to another, both included',
+    summary: 'Returns the elements in an inclusive index range',
     handler: range,
   },
   {
@@ -409,7 +409,7 @@ const COURSES: readonly HandlerRow[] = [
     flags: WRITE,
     since: '1.0.0',
     usage: 'key index element',
-    summary: 'Replaces the element at a place',
+    summary: 'Replaces the element at an index',
     handler: setAt,
   },
   {
@@ -418,7 +418,7 @@ const COURSES: readonly HandlerRow[] = [
     flags: WRITE,
     since: '2.2.0',
     usage: 'key <BEFORE | AFTER> pivot element',
-    summary: 'Adds an element beside the first that is like `pivot`',
+    summary: 'Inserts an element before or after the first occurrence of `pivot`',
     handler: insertBeside,
   },
   {
@@ -427,7 +427,7 @@ const COURSES: readonly HandlerRow[] = [
     flags: ['write'],
     since: '1.0.0',
     usage: 'key count element',
-    summary: 'Removes so many elements like that one; a negative count: from the end; 0: all',
+    summary: 'Removes `count` occurrences of an element; a negative count starts at the tail, and 0 removes all',
     handler: removeEqual,
   },
   {
@@ -436,7 +436,7 @@ const COURSES: readonly HandlerRow[] = [
     flags: READ,
     since: '6.0.6',
     usage: 'key element [RANK rank] [COUNT num-matches] [MAXLEN len]',
-    summary: 'At which places an element is',
+    summary: 'Returns the indexes of an element',
     handler: position,
   },
   {
@@ -446,7 +446,7 @@ const COURSES: readonly HandlerRow[] = [
     keys: [1, 2, 1],
     since: '6.2.0',
     usage: 'source destination <LEFT | RIGHT> <LEFT | RIGHT>',
-    summary: 'Moves an element from an end of a list to one of another list, or of the same',
+    summary: 'Pops an element from one list and pushes it onto another, or onto the same list',
     handler: (args) => moveElement(arg(args, 0), arg(args, 1), [endAmong(args, 2), endAmong(args, 3)]),
   },
   {
@@ -466,7 +466,7 @@ const COURSES: readonly HandlerRow[] = [
     keys: NO_KEYS,
     since: '7.0.0',
     usage: 'numkeys key [key ...] <LEFT | RIGHT> [COUNT count]',
-    summary: 'Takes elements from the first of several lists that has any',
+    summary: 'Pops elements from the first non-empty list',
     findKeys: keysBehind(0),
     delivers: 'wholeCount',
     handler: popFromAny,
@@ -484,7 +484,7 @@ export const LIST_COMMANDS: readonly Command[] = [
       flags: ['write'],
       since: '1.0.0',
       usage: 'key start stop',
-      summary: 'Keeps the elements from one place to another, and removes all others',
+      summary: 'Trims a list to an inclusive index range',
       handler: trim,
     },
     TRIM_IN_STEPS,

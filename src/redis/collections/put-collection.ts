@@ -54,7 +54,7 @@ export async function putCollection(
     if (answer !== 'changed')
       throw new DcacheError(
         'VALUE_TOO_LARGE',
-        'a collection of this size needs release 0.3.0 on all nodes; nothing is done',
+        'a collection of this size needs release 0.3.0 on all nodes; nothing was changed',
       );
     if ((await transact(ask, other, [seen], [])) === undefined) throw copyEnded();
     return undefined;
@@ -67,7 +67,10 @@ export async function putCollection(
 }
 
 const copyEnded = (): DcacheError =>
-  new DcacheError('STORE_FULL', 'the collection was evicted or flushed while it was written; nothing is done');
+  new DcacheError(
+    'STORE_FULL',
+    'the collection was evicted or flushed while it was being written; nothing was changed',
+  );
 
 function adding(key: Uint8Array, of: Collection, fields: readonly Field[], lifetime: Lifetime): readonly KeyRequest[] {
   const change: KeyRequest = { type: 'change-hash', key, change: { type: 'set', fields, of } };

@@ -73,7 +73,7 @@ export function* pickedAmong(fields: Field[], count: number): Paced<readonly Fie
     bytes += field.name.length + field.value.length + REPLY_BYTES;
     if (bytes > LIMITS.maxRedisKeysReplyBytes) {
       throw new CommandError(
-        `ERR the answer would have more than ${LIMITS.maxRedisKeysReplyBytes} bytes; ask for fewer`,
+        `ERR the reply would exceed ${LIMITS.maxRedisKeysReplyBytes} bytes; request fewer elements`,
       );
     }
   }

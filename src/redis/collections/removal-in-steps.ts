@@ -77,7 +77,7 @@ export function removingNamed(group: CommandGroup, row: HandlerRow, fixed: numbe
     const first = await tryRemoval(client, ask, args.slice(0, middle));
     if (typeof first !== 'number') return first;
     const second = await tryRemoval(client, ask, args.toSpliced(fixed, middle - fixed)).catch((error: unknown) => {
-      throw new DcacheError('OUTCOME_UNKNOWN', 'only a part of the elements may be removed', { cause: error });
+      throw new DcacheError('OUTCOME_UNKNOWN', 'only some of the elements may have been removed', { cause: error });
     });
     return typeof second === 'number' ? first + second : second;
   };

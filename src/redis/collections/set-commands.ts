@@ -175,7 +175,7 @@ const ROWS: readonly CommandRow[] = [
     flags: WRITE,
     since: '1.0.0',
     usage: 'key member [member ...]',
-    summary: 'Adds members to a set and tells how many are new',
+    summary: 'Adds members to a set, and returns the number of new ones',
     plan: (args) => change(args, adding(args.slice(1))),
   },
   {
@@ -184,7 +184,7 @@ const ROWS: readonly CommandRow[] = [
     flags: ['write', 'fast'],
     since: '1.0.0',
     usage: 'key member [member ...]',
-    summary: 'Removes members and tells how many there were; with the last one the key ends',
+    summary: 'Removes members, and returns how many existed; an empty set is deleted',
     plan: (args) => change(args, { type: 'remove', names: args.slice(1), ...SET }),
   },
   {
@@ -193,7 +193,7 @@ const ROWS: readonly CommandRow[] = [
     flags: READ,
     since: '1.0.0',
     usage: 'key member',
-    summary: 'Whether a set has a member',
+    summary: 'Checks whether a member is in a set',
     plan: (args) => areMembers(args, ([found = 0]) => found),
   },
   {
@@ -202,7 +202,7 @@ const ROWS: readonly CommandRow[] = [
     flags: READ,
     since: '6.2.0',
     usage: 'key member [member ...]',
-    summary: 'The same for several',
+    summary: 'Checks several members',
     plan: (args) => areMembers(args, (found) => found),
   },
   {
@@ -211,7 +211,7 @@ const ROWS: readonly CommandRow[] = [
     flags: READ,
     since: '1.0.0',
     usage: 'key',
-    summary: 'How many members a set has',
+    summary: 'Returns the number of members',
     plan: length,
   },
   {
@@ -220,7 +220,7 @@ const ROWS: readonly CommandRow[] = [
     flags: ['readonly'],
     since: '1.0.0',
     usage: 'key',
-    summary: 'All members',
+    summary: 'Returns all members',
     plan: allMembers,
   },
   {
@@ -229,7 +229,7 @@ const ROWS: readonly CommandRow[] = [
     flags: ['readonly'],
     since: '2.8.0',
     usage: 'key cursor [MATCH pattern] [COUNT count]',
-    summary: 'Some of the members, and where the next ones begin; one that is there all the time comes once',
+    summary: 'Iterates over the members; a member that exists throughout the scan is returned once',
     plan: (args) => scanFields(args, 'set', ({ name }) => [name]),
   },
 ];
@@ -241,7 +241,7 @@ const COURSES: readonly HandlerRow[] = [
     flags: ['readonly'],
     since: '1.0.0',
     usage: 'key [count]',
-    summary: 'Members at random. A negative count may give one several times',
+    summary: 'Returns random members; a negative count allows repetitions',
     handler: random,
   },
   {
@@ -250,7 +250,7 @@ const COURSES: readonly HandlerRow[] = [
     flags: ['write', 'fast'],
     since: '1.0.0',
     usage: 'key [count]',
-    summary: 'Takes members out at random',
+    summary: 'Pops random members',
     delivers: 'wholeCount',
     handler: pop,
   },
@@ -271,7 +271,7 @@ const COURSES: readonly HandlerRow[] = [
     keys: ALL_KEYS,
     since: '1.0.0',
     usage: 'key [key ...]',
-    summary: 'What is in any of several sets',
+    summary: 'Returns the union of sets',
     handler: combining(union),
   },
   {
@@ -281,7 +281,7 @@ const COURSES: readonly HandlerRow[] = [
     keys: ALL_KEYS,
     since: '1.0.0',
     usage: 'key [key ...]',
-    summary: 'What is in all of them',
+    summary: 'Returns the intersection of sets',
     handler: combining(intersection),
   },
   {
@@ -291,7 +291,7 @@ const COURSES: readonly HandlerRow[] = [
     keys: ALL_KEYS,
     since: '1.0.0',
     usage: 'key [key ...]',
-    summary: 'What is in the first and in none of the others',
+    summary: 'Returns the members of the first set that are in none of the others',
     handler: combining(difference),
   },
   {
@@ -301,7 +301,7 @@ const COURSES: readonly HandlerRow[] = [
     keys: ALL_KEYS,
     since: '1.0.0',
     usage: 'destination key [key ...]',
-    summary: 'Stores what SUNION gives, and tells how many that are',
+    summary: 'Stores the result of SUNION, and returns its size',
     handler: storing(union),
   },
   {
@@ -311,7 +311,7 @@ const COURSES: readonly HandlerRow[] = [
     keys: ALL_KEYS,
     since: '1.0.0',
     usage: 'destination key [key ...]',
-    summary: 'Stores what SINTER gives',
+    summary: 'Stores the result of SINTER',
     handler: storing(intersection),
   },
   {
@@ -321,7 +321,7 @@ const COURSES: readonly HandlerRow[] = [
     keys: ALL_KEYS,
     since: '1.0.0',
     usage: 'destination key [key ...]',
-    summary: 'Stores what SDIFF gives',
+    summary: 'Stores the result of SDIFF',
     handler: storing(difference),
   },
   {
@@ -331,7 +331,7 @@ const COURSES: readonly HandlerRow[] = [
     keys: NO_KEYS,
     since: '7.0.0',
     usage: 'numkeys key [key ...] [LIMIT limit]',
-    summary: 'How many members SINTER would give',
+    summary: 'Returns the size of the intersection',
     findKeys: keysBehind(0),
     handler: intersectionCount,
   },

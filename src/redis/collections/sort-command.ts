@@ -196,7 +196,8 @@ export const SORT_COMMANDS: readonly Command[] = [
     since: '1.0.0',
     usage: `${USAGE} [STORE destination]`,
     summary:
-      'The elements of a list, a set or a sorted set in the order of their numbers, or of their texts. With patterns, others may change something in between',
+      'Sorts the elements of a list, set or sorted set numerically or lexicographically. With BY or GET ' +
+      'patterns it is not atomic',
     findKeys: targetKeyIndex,
   }),
   sorting(

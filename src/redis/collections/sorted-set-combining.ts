@@ -191,7 +191,7 @@ function pairOf(form: Form, told: string, since: string): readonly HandlerRow[] 
       keys: ONE_KEY,
       since,
       usage: `destination ${KEYS}${options}`,
-      summary: `Stores what ${form.name.toUpperCase()} gives, and tells how many that are`,
+      summary: `Stores the result of ${form.name.toUpperCase()}, and returns its size`,
       findKeys: keysBehind(1),
       handler: storing({ ...form, name: `${form.name}store` }),
     },
@@ -201,13 +201,17 @@ function pairOf(form: Form, told: string, since: string): readonly HandlerRow[] 
 const ROWS: readonly HandlerRow[] = [
   ...pairOf(
     { name: 'zunion', combine: union, hasWeights: true },
-    'What is in any of several sorted sets; scores are added up, or as asked for',
+    'Returns the union of sorted sets; scores are summed unless AGGREGATE is given',
     '2.0.0',
   ),
-  ...pairOf({ name: 'zinter', combine: intersection, hasWeights: true }, 'What is in all of them', '2.0.0'),
+  ...pairOf(
+    { name: 'zinter', combine: intersection, hasWeights: true },
+    'Returns the intersection of sorted sets',
+    '2.0.0',
+  ),
   ...pairOf(
     { name: 'zdiff', combine: difference, hasWeights: false },
-    'What is in the first and in none of the others',
+    'Returns the members of the first sorted set that are in none of the others',
     '6.2.0',
   ),
   {
@@ -217,7 +221,7 @@ const ROWS: readonly HandlerRow[] = [
     keys: NO_KEYS,
     since: '7.0.0',
     usage: `${KEYS} [LIMIT limit]`,
-    summary: 'How many members ZINTER would give',
+    summary: 'Returns the size of the intersection',
     findKeys: keysBehind(0),
     handler: intersectionCount,
   },

@@ -250,7 +250,7 @@ function* withRepeats(set: SortedSet, count: number): Steps<ScoredMember[]> {
     members.push(one);
     bytes += one.member.length + REPLY_BYTES;
     if (bytes > LIMITS.maxRedisKeysReplyBytes) {
-      throw new CommandError(`ERR the members have more than ${LIMITS.maxRedisKeysReplyBytes} bytes; ask for fewer`);
+      throw new CommandError(`ERR the members exceed ${LIMITS.maxRedisKeysReplyBytes} bytes; request fewer`);
     }
   }
   return members;
@@ -263,7 +263,7 @@ const ROWS: readonly CommandRow[] = [
     flags: READ,
     since: '1.2.0',
     usage: 'key',
-    summary: 'How many members a sorted set has',
+    summary: 'Returns the number of members',
     plan: length,
   },
   {
@@ -272,7 +272,7 @@ const ROWS: readonly CommandRow[] = [
     flags: READ,
     since: '1.2.0',
     usage: 'key member',
-    summary: 'The score of a member',
+    summary: 'Returns the score of a member',
     plan: (args) => scoresOf(args, ([score = null]) => score),
   },
   {
@@ -281,7 +281,7 @@ const ROWS: readonly CommandRow[] = [
     flags: READ,
     since: '6.2.0',
     usage: 'key member [member ...]',
-    summary: 'The scores of several',
+    summary: 'Returns the scores of several members',
     plan: (args) => scoresOf(args, (scores) => scores),
   },
   {
@@ -290,8 +290,7 @@ const ROWS: readonly CommandRow[] = [
     flags: ['readonly'],
     since: '2.8.0',
     usage: 'key cursor [MATCH pattern] [COUNT count]',
-    summary:
-      'Some of the members with their scores, and where the next ones begin; one that is there all the time comes once',
+    summary: 'Iterates over the members and scores; a member that exists throughout the scan is returned once',
     plan: (args) =>
       scanFields(args, 'zset', ({ name, value }) => {
         const member = memberIn(name);
@@ -307,7 +306,7 @@ const COURSES: readonly HandlerRow[] = [
     flags: WRITE,
     since: '1.2.0',
     usage: 'key [NX | XX] [GT | LT] [CH] [INCR] score member [score member ...]',
-    summary: 'Gives scores to members, and tells how many are new',
+    summary: 'Adds members or updates their scores, and returns the number of new ones',
     handler: onSortedSet(add),
   },
   {
@@ -316,7 +315,7 @@ const COURSES: readonly HandlerRow[] = [
     flags: WRITE,
     since: '1.2.0',
     usage: 'key increment member',
-    summary: 'Adds to the score of a member',
+    summary: 'Increments the score of a member',
     handler: onSortedSet(increment),
   },
   {
@@ -325,7 +324,7 @@ const COURSES: readonly HandlerRow[] = [
     flags: ['write', 'fast'],
     since: '1.2.0',
     usage: 'key member [member ...]',
-    summary: 'Removes members and tells how many there were; with the last one the key ends',
+    summary: 'Removes members, and returns how many existed; an empty sorted set is deleted',
     handler: onSortedSet(remove),
   },
   {
@@ -334,7 +333,7 @@ const COURSES: readonly HandlerRow[] = [
     flags: READ,
     since: '2.0.0',
     usage: 'key member [WITHSCORE]',
-    summary: 'How many members come before one',
+    summary: 'Returns the rank of a member, by ascending score',
     handler: onSortedSet(rank(false)),
   },
   {
@@ -343,7 +342,7 @@ const COURSES: readonly HandlerRow[] = [
     flags: READ,
     since: '2.0.0',
     usage: 'key member [WITHSCORE]',
-    summary: 'How many come behind it',
+    summary: 'Returns the rank of a member, by descending score',
     handler: onSortedSet(rank(true)),
   },
   {
@@ -352,7 +351,7 @@ const COURSES: readonly HandlerRow[] = [
     flags: ['write', 'fast'],
     since: '5.0.0',
     usage: 'key [count]',
-    summary: 'Takes out the members with the lowest scores',
+    summary: 'Pops the members with the lowest scores',
     delivers: 'wholeCount',
     handler: onSortedSet(pop('min')),
   },
@@ -362,7 +361,7 @@ const COURSES: readonly HandlerRow[] = [
     flags: ['write', 'fast'],
     since: '5.0.0',
     usage: 'key [count]',
-    summary: 'Takes out those with the highest',
+    summary: 'Pops the members with the highest scores',
     delivers: 'wholeCount',
     handler: onSortedSet(pop('max')),
   },
@@ -373,7 +372,7 @@ const COURSES: readonly HandlerRow[] = [
     keys: NO_KEYS,
     since: '7.0.0',
     usage: 'numkeys key [key ...] MIN | MAX [COUNT count]',
-    summary: 'The same for the first of several sorted sets that has any',
+    summary: 'Pops members from the first non-empty sorted set',
     findKeys: keysBehind(0),
     delivers: 'wholeCount',
     handler: popFromAnySortedSet,
@@ -384,7 +383,7 @@ const COURSES: readonly HandlerRow[] = [
     flags: ['readonly'],
     since: '6.2.0',
     usage: 'key [count [WITHSCORES]]',
-    summary: 'Members at random. A negative count may give one several times',
+    summary: 'Returns random members; a negative count allows repetitions',
     handler: onSortedSet(random),
   },
 ];

@@ -63,7 +63,7 @@ const ROWS: readonly HandlerRow[] = [
     flags: READ,
     since: '1.2.0',
     usage: 'key start stop [BYSCORE | BYLEX] [REV] [LIMIT offset count] [WITHSCORES]',
-    summary: 'Members from one place to another, by their scores, or, where these are equal, by their bytes',
+    summary: 'Returns a range of members by rank, by score or lexicographically',
     handler: range({}),
   },
   {
@@ -72,7 +72,7 @@ const ROWS: readonly HandlerRow[] = [
     flags: READ,
     since: '1.2.0',
     usage: 'key start stop [WITHSCORES]',
-    summary: 'The same from the highest score on',
+    summary: 'Returns a range of members by rank, in descending order',
     handler: range({ kind: 'rank', isReversed: true }),
   },
   {
@@ -81,7 +81,7 @@ const ROWS: readonly HandlerRow[] = [
     flags: READ,
     since: '1.0.5',
     usage: 'key min max [WITHSCORES] [LIMIT offset count]',
-    summary: 'Members with scores from `min` to `max`; an end behind `(` is excluded',
+    summary: 'Returns the members with scores from `min` to `max`; `(` makes a bound exclusive',
     handler: range({ kind: 'score', isReversed: false }),
   },
   {
@@ -90,7 +90,7 @@ const ROWS: readonly HandlerRow[] = [
     flags: READ,
     since: '2.2.0',
     usage: 'key max min [WITHSCORES] [LIMIT offset count]',
-    summary: 'The same from the highest score on',
+    summary: 'Like ZRANGEBYSCORE, in descending order',
     handler: range({ kind: 'score', isReversed: true }),
   },
   {
@@ -99,7 +99,7 @@ const ROWS: readonly HandlerRow[] = [
     flags: READ,
     since: '2.8.9',
     usage: 'key min max [LIMIT offset count]',
-    summary: 'Members of equal scores by their bytes, from `[a` or `(a` to `[b` or `(b`; `-` and `+` are the ends',
+    summary: 'Returns a lexicographic range, from `[a` or `(a` to `[b` or `(b`; `-` and `+` are unbounded',
     handler: range({ kind: 'lex', isReversed: false }),
   },
   {
@@ -108,7 +108,7 @@ const ROWS: readonly HandlerRow[] = [
     flags: READ,
     since: '2.8.9',
     usage: 'key max min [LIMIT offset count]',
-    summary: 'The same from the last one on',
+    summary: 'Like ZRANGEBYLEX, in descending order',
     handler: range({ kind: 'lex', isReversed: true }),
   },
   {
@@ -118,7 +118,7 @@ const ROWS: readonly HandlerRow[] = [
     keys: [1, 2, 1],
     since: '6.2.0',
     usage: 'destination source min max [BYSCORE | BYLEX] [REV] [LIMIT offset count]',
-    summary: 'Stores what ZRANGE gives, and tells how many that are',
+    summary: 'Stores the result of ZRANGE, and returns its size',
     handler: storeRange,
   },
   {
@@ -127,7 +127,7 @@ const ROWS: readonly HandlerRow[] = [
     flags: ['readonly', 'fast'],
     since: '2.0.0',
     usage: 'key min max',
-    summary: 'How many members ZRANGEBYSCORE would give',
+    summary: 'Counts the members in a score range',
     handler: count('score'),
   },
   {
@@ -136,7 +136,7 @@ const ROWS: readonly HandlerRow[] = [
     flags: ['readonly', 'fast'],
     since: '2.8.9',
     usage: 'key min max',
-    summary: 'How many ZRANGEBYLEX would give',
+    summary: 'Counts the members in a lexicographic range',
     handler: count('lex'),
   },
 ];
@@ -150,7 +150,7 @@ export const SORTED_SET_RANGE_COMMANDS: readonly Command[] = [
       flags: ['write'],
       since: '2.0.0',
       usage: 'key start stop',
-      summary: 'Removes members from one place to another, and tells how many',
+      summary: 'Removes the members in a rank range, and returns their number',
     },
     'rank',
   ),
@@ -161,7 +161,7 @@ export const SORTED_SET_RANGE_COMMANDS: readonly Command[] = [
       flags: ['write'],
       since: '1.2.0',
       usage: 'key min max',
-      summary: 'Removes those that ZRANGEBYSCORE would give: more than 10,000 step by step',
+      summary: 'Removes the members in a score range; a large range is not removed atomically',
     },
     'score',
   ),
@@ -172,7 +172,7 @@ export const SORTED_SET_RANGE_COMMANDS: readonly Command[] = [
       flags: ['write'],
       since: '2.8.9',
       usage: 'key min max',
-      summary: 'Removes those that ZRANGEBYLEX would give: more than 10,000 step by step',
+      summary: 'Removes the members in a lexicographic range; a large range is not removed atomically',
     },
     'lex',
   ),

@@ -25,7 +25,7 @@ const removeAtOnce = (kind: RangeKind) =>
       // Of all of them nothing has to be read.
       if (size > 0 && size === set.count) yield* asked({ type: 'delete', key: set.key, condition: ALWAYS });
       else if (size > MOST_AT_ONCE && REMOVALS[kind].isRepeatable?.(args) !== false)
-        throw new DcacheError('VALUE_TOO_LARGE', `${size} members are too many for one step`);
+        throw new DcacheError('VALUE_TOO_LARGE', `${size} members are too many to remove atomically`);
       else if (size > 0) {
         yield* announce(size * ITEMS_A_MEMBER);
         yield* set.remove(...places);

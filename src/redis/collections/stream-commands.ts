@@ -220,7 +220,7 @@ const ROWS: readonly CommandRow[] = [
     flags: ['readonly', 'fast'],
     since: '5.0.0',
     usage: 'key',
-    summary: 'How many entries a stream has',
+    summary: 'Returns the number of entries',
     plan: length,
   },
 ];
@@ -231,7 +231,7 @@ const XDEL: HandlerRow = {
   flags: ['write', 'fast'],
   since: '5.0.0',
   usage: 'key id [id ...]',
-  summary: 'Removes entries by their names',
+  summary: 'Removes entries by ID',
   handler: remove,
 };
 
@@ -242,7 +242,7 @@ const COURSES: readonly HandlerRow[] = [
     flags: WRITE,
     since: '5.0.0',
     usage: 'key [NOMKSTREAM] [<MAXLEN | MINID> [= | ~] threshold [LIMIT count]] <* | id> field value [field value ...]',
-    summary: 'Adds an entry to a stream and tells its name',
+    summary: 'Appends an entry to a stream, and returns its ID',
     handler: add,
   },
   {
@@ -251,7 +251,7 @@ const COURSES: readonly HandlerRow[] = [
     flags: READ,
     since: '5.0.0',
     usage: 'key start end [COUNT count]',
-    summary: 'Entries from one name to another',
+    summary: 'Returns the entries in an ID range',
     handler: ranging(false),
   },
   {
@@ -260,7 +260,7 @@ const COURSES: readonly HandlerRow[] = [
     flags: READ,
     since: '5.0.0',
     usage: 'key end start [COUNT count]',
-    summary: 'The same, the last one first',
+    summary: 'Like XRANGE, in reverse order',
     handler: ranging(true),
   },
   {
@@ -269,7 +269,7 @@ const COURSES: readonly HandlerRow[] = [
     flags: WRITE,
     since: '5.0.0',
     usage: 'key last-id [ENTRIESADDED entries-added] [MAXDELETEDID max-deleted-id]',
-    summary: 'Sets the name behind which new ones come',
+    summary: 'Sets the last ID of a stream',
     handler: setLastId,
   },
 ];

@@ -305,7 +305,7 @@ const XACK: HandlerRow = {
   flags: WRITE,
   since: '5.0.0',
   usage: 'key group id [id ...]',
-  summary: 'Says that entries are done: they are pending no longer',
+  summary: 'Acknowledges pending entries',
   handler: acknowledge,
 };
 
@@ -316,7 +316,7 @@ const COURSES: readonly HandlerRow[] = [
     flags: ['readonly'],
     since: '5.0.0',
     usage: 'key group [[IDLE min-idle-time] start end count [consumer]]',
-    summary: 'Entries that were handed to consumers and are not acknowledged',
+    summary: 'Returns the entries that were delivered to consumers but not acknowledged',
     handler: pending,
   },
   {
@@ -326,7 +326,7 @@ const COURSES: readonly HandlerRow[] = [
     since: '5.0.0',
     usage:
       'key group consumer min-idle-time id [id ...] [IDLE ms] [TIME unix-time-milliseconds] [RETRYCOUNT count] [FORCE] [JUSTID] [LASTID id]',
-    summary: 'Hands pending entries to another consumer',
+    summary: 'Transfers pending entries to another consumer',
     delivers: 'upToCount',
     handler: claim,
   },
@@ -336,7 +336,7 @@ const COURSES: readonly HandlerRow[] = [
     flags: WRITE,
     since: '6.2.0',
     usage: 'key group consumer min-idle-time start [COUNT count] [JUSTID]',
-    summary: 'The same for those that have been pending for so long, from a name on',
+    summary: 'Claims the entries that have been pending for `min-idle-time`, starting at an ID',
     delivers: 'upToCount',
     handler: claimOld,
   },
@@ -350,7 +350,7 @@ const XGROUP: HandlerRow = {
   since: '5.0.0',
   usage:
     'CREATE key group <id | $> [MKSTREAM] [ENTRIESREAD entries-read] | SETID key group <id | $> [ENTRIESREAD entries-read] | DESTROY key group | CREATECONSUMER key group consumer | DELCONSUMER key group consumer',
-  summary: 'Makes, changes and removes groups and their consumers',
+  summary: 'Creates, changes and deletes consumer groups and consumers',
   handler: manage,
 };
 

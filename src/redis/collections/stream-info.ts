@@ -141,6 +141,6 @@ export const XINFO_COMMAND: Command = handlerCommand('stream', {
   keys: [2, 2, 1],
   since: '5.0.0',
   usage: 'STREAM key [FULL [COUNT count]] | GROUPS key | CONSUMERS key group',
-  summary: 'Tells of a stream, its groups and their consumers',
+  summary: 'Describes a stream, its consumer groups and their consumers',
   handler: look,
 });

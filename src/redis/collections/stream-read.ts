@@ -300,7 +300,7 @@ export const READ_COMMANDS: readonly Command[] = [
     since: '5.0.0',
     usage: '[COUNT count] [BLOCK milliseconds] STREAMS key [key ...] id [id ...]',
     summary:
-      'What streams have behind the entries with those names; $: behind the last one; +: the last one. BLOCK waits for it',
+      'Returns the entries after the given IDs; $ means only new entries, and + the last one. BLOCK waits for entries',
     handler: read,
   }),
   readCommand({
@@ -309,7 +309,7 @@ export const READ_COMMANDS: readonly Command[] = [
     flags: ['write', 'blocking', 'movablekeys'],
     since: '5.0.0',
     usage: 'GROUP group consumer [COUNT count] [BLOCK milliseconds] [NOACK] STREAMS key [key ...] id [id ...]',
-    summary: 'Hands a consumer of a group what none of them has got (>), or once more what is pending for him',
+    summary: 'Delivers new entries (>) to a consumer of a group, or returns its pending entries again',
     handler: readOfGroup,
   }),
 ];

@@ -5,7 +5,7 @@ import { CATEGORIES, categoriesOf } from '../exec/command-rows.js';
 import type { RedisClient } from '../server/redis-client.js';
 import type { Reply } from '../resp/replies.js';
 
-const CHANGED_ELSEWHERE = 'ERR users are made and changed by `dcache user set` and `dcache user remove`';
+const CHANGED_ELSEWHERE = 'ERR users are managed with `dcache user set` and `dcache user remove`';
 
 /** A user without a cluster that has some: what Redis calls default, which may do everything. */
 const EVERYBODY: User = { name: 'default', role: 'admin', prefixes: [], passwords: [], needsNoPassword: true };
@@ -97,7 +97,7 @@ export function aclCommands(table: ReadonlyMap<string, Command>): readonly Comma
       group: 'server',
       since: '6.0.0',
       usage: 'WHOAMI | USERS | LIST | GETUSER username | CAT [category]',
-      summary: 'Users and what they may do. They are changed by `dcache user`',
+      summary: 'Lists users and their permissions; `dcache user` changes them',
       run: (client, args) => acl(table, client, args),
     },
   ];

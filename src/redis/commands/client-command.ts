@@ -191,7 +191,7 @@ export const CLIENT_COMMAND: Command = {
   group: 'connection',
   usage:
     'SETNAME name | GETNAME | SETINFO (LIB-NAME name | LIB-VER version) | ID | INFO | LIST [TYPE type | ID id [id ...]] | KILL (address | filter value [filter value ...]) | NO-EVICT (ON | OFF) | NO-TOUCH (ON | OFF) | REPLY (ON | OFF | SKIP) | TRACKING (ON | OFF) [REDIRECT id] [BCAST | OPTIN | OPTOUT] [PREFIX prefix ...] [NOLOOP] | CACHING (YES | NO) | TRACKINGINFO | GETREDIR | UNBLOCK id [TIMEOUT | ERROR]',
-  summary: 'Tells of the connections to this node, names this one, and ends others',
+  summary: 'Lists, names and closes the connections to this node, and controls client-side caching',
   isBarrier: true,
   run,
 };

@@ -123,7 +123,7 @@ export const CLUSTER_COMMANDS: readonly Command[] = [
     group: 'cluster',
     since: '3.0.0',
     usage: 'SLOTS | SHARDS | NODES | INFO | MYID | KEYSLOT key | COUNTKEYSINSLOT slot',
-    summary: 'Who owns which slots; only at the port for cluster clients',
+    summary: 'Returns the slot map; only on the Redis Cluster port',
     run: cluster,
   },
 ];

@@ -100,7 +100,7 @@ const ROWS: readonly Row[] = [
     since: '6.0.0',
     isBarrier: true,
     usage: '[protover [AUTH username password] [SETNAME clientname]]',
-    summary: 'Chooses the version of the protocol, 2 or 3, and tells who answers',
+    summary: 'Selects RESP2 or RESP3, and describes the server',
     run: hello,
   },
   {
@@ -110,7 +110,7 @@ const ROWS: readonly Row[] = [
     since: '1.0.0',
     isBarrier: true,
     usage: '[username] password',
-    summary: 'Says who asks. Where there are no users, `default` is let in with any password',
+    summary: 'Authenticates the connection. Without users, `default` is accepted with any password',
     run: auth,
   },
   {
@@ -119,7 +119,7 @@ const ROWS: readonly Row[] = [
     flags: FLAGS,
     since: '1.0.0',
     usage: '[message]',
-    summary: 'PONG, or the message',
+    summary: 'Returns PONG, or the message',
     run: (client, args) => {
       if (args.length > 1) throw new CommandError("ERR wrong number of arguments for 'ping' command");
       if (client.isListening && client.protocol === 2) return ['pong', args[0] ?? ''];
@@ -132,7 +132,7 @@ const ROWS: readonly Row[] = [
     flags: FLAGS,
     since: '1.0.0',
     usage: 'message',
-    summary: 'The message',
+    summary: 'Returns the message',
     run: (_, args) => arg(args, 0),
   },
   {
@@ -141,8 +141,7 @@ const ROWS: readonly Row[] = [
     flags: FLAGS,
     since: '1.0.0',
     usage: 'index',
-    summary:
-      'Chooses a database, 0 to 15, for what follows on the connection; in ecc mode keys of 8 to 15 are together',
+    summary: 'Selects database 0 to 15; in ecc mode, all keys of one of the databases 8 to 15 share a hash slot',
     isBarrier: true,
     run: select,
   },
@@ -152,7 +151,7 @@ const ROWS: readonly Row[] = [
     flags: BEFORE_AUTH,
     since: '1.0.0',
     usage: '',
-    summary: 'Closes the connection after an answer',
+    summary: 'Replies and closes the connection',
     run: (client) => {
       client.isLeaving = true;
       return OK;
@@ -164,7 +163,7 @@ const ROWS: readonly Row[] = [
     flags: BEFORE_AUTH,
     since: '6.2.0',
     usage: '',
-    summary: 'Forgets the name, the protocol, the database and the transaction of the connection',
+    summary: 'Resets the name, protocol, database and transaction of the connection',
     run: (client) => {
       client.reset();
       return { type: 'status', text: 'RESET' };
@@ -176,7 +175,7 @@ const ROWS: readonly Row[] = [
     flags: FLAGS,
     since: '3.0.0',
     usage: '',
-    summary: 'Changes nothing: reads are linearizable at every node',
+    summary: 'Has no effect: reads are linearizable on every node',
     run: () => OK,
   },
   {
@@ -185,7 +184,7 @@ const ROWS: readonly Row[] = [
     flags: FLAGS,
     since: '3.0.0',
     usage: '',
-    summary: 'Changes nothing',
+    summary: 'Has no effect',
     run: () => OK,
   },
   {
@@ -194,7 +193,7 @@ const ROWS: readonly Row[] = [
     flags: FLAGS,
     since: '3.0.0',
     usage: '',
-    summary: 'Changes nothing',
+    summary: 'Has no effect',
     run: () => OK,
   },
 ];

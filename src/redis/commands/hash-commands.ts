@@ -110,7 +110,7 @@ const ROWS: readonly CommandRow[] = [
     flags: WRITE,
     since: '2.0.0',
     usage: 'key field value [field value ...]',
-    summary: 'Sets fields of a hash, all at once, and tells how many are new',
+    summary: 'Sets fields of a hash atomically, and returns the number of new ones',
     plan: (args) => change(args, { type: 'set', fields: fieldsIn('hset', args) }, countOf),
   },
   {
@@ -119,7 +119,7 @@ const ROWS: readonly CommandRow[] = [
     flags: WRITE,
     since: '2.0.0',
     usage: 'key field value [field value ...]',
-    summary: 'The same as HSET, answered by OK',
+    summary: 'Like HSET, but replies OK',
     plan: (args) => change(args, { type: 'set', fields: fieldsIn('hmset', args) }, () => OK),
   },
   {
@@ -128,7 +128,7 @@ const ROWS: readonly CommandRow[] = [
     flags: WRITE,
     since: '2.0.0',
     usage: 'key field value',
-    summary: 'Sets a field that does not exist',
+    summary: 'Sets a field if it does not exist',
     plan: (args) => change(args, { type: 'set', fields: fieldsIn('hsetnx', args), onlyNew: true }, countOf),
   },
   {
@@ -137,7 +137,7 @@ const ROWS: readonly CommandRow[] = [
     flags: READ,
     since: '2.0.0',
     usage: 'key field',
-    summary: 'The value of a field',
+    summary: 'Returns the value of a field',
     plan: (args) => getField(args, (value) => value),
   },
   {
@@ -146,7 +146,7 @@ const ROWS: readonly CommandRow[] = [
     flags: READ,
     since: '2.0.0',
     usage: 'key field [field ...]',
-    summary: 'The values of several fields, as they are at one moment',
+    summary: 'Returns the values of several fields atomically',
     plan: (args) => getFields(args, (values) => values),
   },
   {
@@ -155,7 +155,7 @@ const ROWS: readonly CommandRow[] = [
     flags: ['readonly'],
     since: '2.0.0',
     usage: 'key',
-    summary: 'All fields and their values',
+    summary: 'Returns all fields and values',
     plan: (args) =>
       listAll(args, 'both', (fields) => ({
         type: 'map',
@@ -168,7 +168,7 @@ const ROWS: readonly CommandRow[] = [
     flags: ['readonly'],
     since: '2.0.0',
     usage: 'key',
-    summary: 'The names of all fields',
+    summary: 'Returns all field names',
     plan: (args) => listAll(args, 'names', (fields) => fields.map(({ name }) => name)),
   },
   {
@@ -177,7 +177,7 @@ const ROWS: readonly CommandRow[] = [
     flags: ['readonly'],
     since: '2.0.0',
     usage: 'key',
-    summary: 'The values of all fields',
+    summary: 'Returns all values',
     plan: (args) => listAll(args, 'values', (fields) => fields.map(({ value }) => value)),
   },
   {
@@ -186,7 +186,7 @@ const ROWS: readonly CommandRow[] = [
     flags: ['write', 'fast'],
     since: '2.0.0',
     usage: 'key field [field ...]',
-    summary: 'Deletes fields and tells how many there were; with the last one the key ends',
+    summary: 'Deletes fields, and returns how many existed; an empty hash is deleted',
     plan: (args) => change(args, { type: 'remove', names: args.slice(1) }, countOf),
   },
   {
@@ -195,7 +195,7 @@ const ROWS: readonly CommandRow[] = [
     flags: READ,
     since: '2.0.0',
     usage: 'key field',
-    summary: 'Whether a field exists',
+    summary: 'Checks whether a field exists',
     plan: (args) => getField(args, (value) => (value === null ? 0 : 1)),
   },
   {
@@ -204,7 +204,7 @@ const ROWS: readonly CommandRow[] = [
     flags: READ,
     since: '2.0.0',
     usage: 'key',
-    summary: 'How many fields a hash has',
+    summary: 'Returns the number of fields',
     plan: length,
   },
   {
@@ -213,7 +213,7 @@ const ROWS: readonly CommandRow[] = [
     flags: READ,
     since: '3.2.0',
     usage: 'key field',
-    summary: 'The length of the value of a field in bytes',
+    summary: "Returns the length of a field's value in bytes",
     plan: (args) => getField(args, (value) => value?.length ?? 0),
   },
   {
@@ -222,7 +222,7 @@ const ROWS: readonly CommandRow[] = [
     flags: ['readonly'],
     since: '2.8.0',
     usage: 'key cursor [MATCH pattern] [COUNT count] [NOVALUES]',
-    summary: 'Some of the fields, and where the next ones begin; one that is there all the time comes once',
+    summary: 'Iterates over the fields; a field that exists throughout the scan is returned once',
     plan: (args) => scanFields(args, 'hash', ({ name, value }) => [name, value]),
   },
   {
@@ -231,7 +231,7 @@ const ROWS: readonly CommandRow[] = [
     flags: WRITE,
     since: '2.0.0',
     usage: 'key field increment',
-    summary: 'Adds to an integer in a field',
+    summary: 'Increments an integer field',
     plan: increment,
   },
   {
@@ -240,7 +240,7 @@ const ROWS: readonly CommandRow[] = [
     flags: WRITE,
     since: '2.6.0',
     usage: 'key field increment',
-    summary: 'Adds to a decimal number in a field',
+    summary: 'Increments a decimal field',
     plan: addDecimal,
   },
 ];
@@ -251,7 +251,7 @@ const RANDOM_FIELD: Command = handlerCommand('hash', {
   flags: ['readonly'],
   since: '6.2.0',
   usage: 'key [count [WITHVALUES]]',
-  summary: 'Fields at random. A negative count may give one several times',
+  summary: 'Returns random fields; a negative count allows repetitions',
   handler: random,
   run: (client, args) =>
     client.node.service.hasDatabases

@@ -129,7 +129,7 @@ function keys(client: RedisClient, args: readonly Buffer[]): Promise<Reply> {
       found.add(key);
       bytes += key.length;
       if (bytes > LIMITS.maxRedisKeysReplyBytes) {
-        throw new CommandError(`ERR the names have more than ${LIMITS.maxRedisKeysReplyBytes} bytes; use SCAN`);
+        throw new CommandError(`ERR the matching keys exceed ${LIMITS.maxRedisKeysReplyBytes} bytes; use SCAN`);
       }
     }
     return found.reply;
@@ -184,7 +184,7 @@ const ROWS: readonly CommandRow[] = [
     keys: ALL_KEYS,
     since: '1.0.0',
     usage: 'key [key ...]',
-    summary: 'Deletes keys and tells how many there were',
+    summary: 'Deletes keys, and returns how many existed',
     plan: remove,
   },
   {
@@ -194,7 +194,7 @@ const ROWS: readonly CommandRow[] = [
     keys: ALL_KEYS,
     since: '4.0.0',
     usage: 'key [key ...]',
-    summary: 'The same as DEL',
+    summary: 'Alias of DEL',
     plan: remove,
   },
   {
@@ -204,7 +204,7 @@ const ROWS: readonly CommandRow[] = [
     keys: ALL_KEYS,
     since: '1.0.0',
     usage: 'key [key ...]',
-    summary: 'How many of the keys exist; one that is named twice counts twice',
+    summary: 'Counts the keys that exist; a repeated key counts each time',
     plan: countExisting,
   },
   {
@@ -214,7 +214,7 @@ const ROWS: readonly CommandRow[] = [
     keys: ALL_KEYS,
     since: '3.2.1',
     usage: 'key [key ...]',
-    summary: 'The same as EXISTS',
+    summary: 'Alias of EXISTS',
     plan: countExisting,
   },
   {
@@ -223,7 +223,7 @@ const ROWS: readonly CommandRow[] = [
     flags: READ,
     since: '1.0.0',
     usage: 'key',
-    summary: 'string, hash, set, zset or list, or none for a key that does not exist',
+    summary: 'Returns string, hash, set, zset, list or stream, or none for a missing key',
     plan: (args) =>
       ask({ type: 'inspect', key: arg(args, 0) }, ({ found, fieldCount, of = 'hash' }) => ({
         type: 'status',
@@ -236,7 +236,7 @@ const ROWS: readonly CommandRow[] = [
     flags: WRITE,
     since: '1.0.0',
     usage: `key seconds ${EXPIRE_USAGE}`,
-    summary: 'Ends a key after some seconds',
+    summary: 'Sets a TTL in seconds',
     plan: expiry('expire', 1000n, false),
   },
   {
@@ -245,7 +245,7 @@ const ROWS: readonly CommandRow[] = [
     flags: WRITE,
     since: '2.6.0',
     usage: `key milliseconds ${EXPIRE_USAGE}`,
-    summary: 'Ends a key after some milliseconds',
+    summary: 'Sets a TTL in milliseconds',
     plan: expiry('pexpire', 1n, false),
   },
   {
@@ -254,7 +254,7 @@ const ROWS: readonly CommandRow[] = [
     flags: WRITE,
     since: '1.2.0',
     usage: `key unix-time-seconds ${EXPIRE_USAGE}`,
-    summary: 'Ends a key at a time in seconds since 1970',
+    summary: 'Sets the expiry as a Unix time in seconds',
     plan: expiry('expireat', 1000n, true),
   },
   {
@@ -263,7 +263,7 @@ const ROWS: readonly CommandRow[] = [
     flags: WRITE,
     since: '2.6.0',
     usage: `key unix-time-milliseconds ${EXPIRE_USAGE}`,
-    summary: 'Ends a key at a time in milliseconds since 1970',
+    summary: 'Sets the expiry as a Unix time in milliseconds',
     plan: expiry('pexpireat', 1n, true),
   },
   {
@@ -272,7 +272,7 @@ const ROWS: readonly CommandRow[] = [
     flags: WRITE,
     since: '2.2.0',
     usage: 'key',
-    summary: 'Lets a key live for ever',
+    summary: 'Removes the TTL of a key',
     plan: (args) => ask({ type: 'expire', key: arg(args, 0), lifetime: FOREVER }, ({ changed }) => (changed ? 1 : 0)),
   },
   {
@@ -281,7 +281,7 @@ const ROWS: readonly CommandRow[] = [
     flags: READ,
     since: '1.0.0',
     usage: 'key',
-    summary: 'Seconds until a key ends; -1: never, -2: there is no such key',
+    summary: 'Returns the TTL in seconds; -1 without a TTL, -2 for a missing key',
     plan: lifetime(({ ttlMs }) => Math.floor((ttlMs + 500) / 1000)),
   },
   {
@@ -290,7 +290,7 @@ const ROWS: readonly CommandRow[] = [
     flags: READ,
     since: '2.6.0',
     usage: 'key',
-    summary: 'Milliseconds until a key ends; -1: never, -2: there is no such key',
+    summary: 'Returns the TTL in milliseconds; -1 without a TTL, -2 for a missing key',
     plan: lifetime(({ ttlMs }) => ttlMs),
   },
   {
@@ -299,7 +299,7 @@ const ROWS: readonly CommandRow[] = [
     flags: READ,
     since: '7.0.0',
     usage: 'key',
-    summary: 'When a key ends, in seconds since 1970; -1: never, -2: there is no such key',
+    summary: 'Returns the expiry as a Unix time in seconds; -1 without a TTL, -2 for a missing key',
     plan: lifetime(({ expiresAtMs }) => Math.floor((expiresAtMs + 500) / 1000)),
   },
   {
@@ -308,7 +308,7 @@ const ROWS: readonly CommandRow[] = [
     flags: READ,
     since: '7.0.0',
     usage: 'key',
-    summary: 'When a key ends, in milliseconds since 1970; -1: never, -2: there is no such key',
+    summary: 'Returns the expiry as a Unix time in milliseconds; -1 without a TTL, -2 for a missing key',
     plan: lifetime(({ expiresAtMs }) => expiresAtMs),
   },
   {
@@ -318,7 +318,7 @@ const ROWS: readonly CommandRow[] = [
     keys: NO_KEYS,
     since: '2.8.0',
     usage: 'cursor [MATCH pattern] [COUNT count] [TYPE type]',
-    summary: 'Some of the names, and where the next ones begin; a page may be empty before the last',
+    summary: 'Iterates over the keys; a page before the last may be empty',
     run: scan,
   },
   {
@@ -328,7 +328,7 @@ const ROWS: readonly CommandRow[] = [
     keys: NO_KEYS,
     since: '1.0.0',
     usage: 'pattern',
-    summary: 'All names that match a pattern; SCAN holds nobody up',
+    summary: 'Returns all keys that match a pattern; prefer SCAN for large databases',
     run: keys,
   },
   {
@@ -338,7 +338,7 @@ const ROWS: readonly CommandRow[] = [
     keys: NO_KEYS,
     since: '1.0.0',
     usage: '',
-    summary: 'Some key',
+    summary: 'Returns a random key',
     run: randomKey,
   },
   {
@@ -348,7 +348,8 @@ const ROWS: readonly CommandRow[] = [
     keys: NO_KEYS,
     since: '1.0.0',
     usage: '',
-    summary: 'How many keys the database has; at the port for cluster clients, those that this node leads',
+    summary:
+      'Returns the number of keys in the database; on the Redis Cluster port, those for which this node is primary',
     run: count,
   },
   {

@@ -10,7 +10,7 @@ import { OK, type Reply } from '../resp/replies.js';
 const USUAL_COUNT = 10;
 /** Subcommands of MEMORY, and what tells more here. */
 const ELSEWHERE: readonly string[] = ['doctor', 'stats', 'purge', 'malloc-stats'];
-const MEMORY_TOOLS = '`dcache cluster status` and INFO memory tell what nodes hold';
+const MEMORY_TOOLS = 'use `dcache cluster status` or INFO memory';
 
 function slowlog({ node, authContext }: RedisClient, args: readonly Buffer[]): Reply {
   const { slowRequests } = node.service.activity;
@@ -48,7 +48,7 @@ export const MONITORING_COMMANDS: readonly Command[] = [
     group: 'server',
     since: '2.2.12',
     usage: 'GET [count] | LEN | RESET',
-    summary: 'Requests to this node that took 10 ms or longer, the newest first: what they did, and their first key',
+    summary: 'Lists requests to this node that took 10 ms or longer, newest first, with their type and first key',
     run: slowlog,
   },
   {
@@ -59,7 +59,7 @@ export const MONITORING_COMMANDS: readonly Command[] = [
     group: 'server',
     since: '4.0.0',
     usage: 'USAGE key [SAMPLES count]',
-    summary: 'Bytes that a key and its value take at one node, without compression; parity and the index come to that',
+    summary: 'Returns the bytes that a key and its value use on one node, uncompressed and without parity or index',
     plan: (args) => {
       const subcommand = word(args, 0);
       if (ELSEWHERE.includes(subcommand)) {

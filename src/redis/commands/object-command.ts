@@ -105,7 +105,9 @@ export const OBJECT_COMMAND: Command = toCommand('generic', {
   keys: [2, 2, 1],
   since: '2.2.3',
   usage: 'ENCODING key | FREQ key | IDLETIME key | REFCOUNT key',
-  summary: 'How Redis would keep the value. When and how often a key was used is not told: IDLETIME is 0, FREQ refused',
+  summary:
+    'Returns the encoding that Redis would use. Access times and frequency are not tracked: IDLETIME is 0, ' +
+    'and FREQ is an error',
   run,
   handler: look,
 });

@@ -84,7 +84,7 @@ const ROWS: readonly Row[] = [
     flags: LISTENING,
     since: '2.0.0',
     usage: 'channel [channel ...]',
-    summary: 'Listens to channels: what is published at any node is heard at all of them',
+    summary: 'Subscribes to channels; a message published on any node reaches subscribers on all nodes',
     isBarrier: true,
     run: begin('channel'),
   },
@@ -94,7 +94,7 @@ const ROWS: readonly Row[] = [
     flags: LISTENING,
     since: '2.0.0',
     usage: '[channel [channel ...]]',
-    summary: 'Ends that, for all channels if none is named',
+    summary: 'Unsubscribes from channels, or from all if none is given',
     run: end('channel'),
   },
   {
@@ -103,7 +103,7 @@ const ROWS: readonly Row[] = [
     flags: LISTENING,
     since: '2.0.0',
     usage: 'pattern [pattern ...]',
-    summary: 'Listens to all channels whose names fit a pattern',
+    summary: 'Subscribes to the channels that match a pattern',
     isBarrier: true,
     run: begin('pattern'),
   },
@@ -113,7 +113,7 @@ const ROWS: readonly Row[] = [
     flags: LISTENING,
     since: '2.0.0',
     usage: '[pattern [pattern ...]]',
-    summary: 'Ends that, for all patterns if none is named',
+    summary: 'Unsubscribes from patterns, or from all if none is given',
     run: end('pattern'),
   },
   {
@@ -122,7 +122,7 @@ const ROWS: readonly Row[] = [
     flags: LISTENING,
     since: '7.0.0',
     usage: 'shardchannel [shardchannel ...]',
-    summary: 'Listens to sharded channels, at whichever node',
+    summary: 'Subscribes to shard channels, on any node',
     isBarrier: true,
     run: begin('shard'),
   },
@@ -132,7 +132,7 @@ const ROWS: readonly Row[] = [
     flags: LISTENING,
     since: '7.0.0',
     usage: '[shardchannel [shardchannel ...]]',
-    summary: 'Ends that, for all of them if none is named',
+    summary: 'Unsubscribes from shard channels, or from all if none is given',
     run: end('shard'),
   },
   {
@@ -142,7 +142,8 @@ const ROWS: readonly Row[] = [
     since: '2.0.0',
     usage: 'channel message',
     summary:
-      'Tells all who listen, when what the connection has written before is done. Answers how many they are, at all nodes',
+      "Publishes a message once the connection's earlier writes are done, and returns the number of " +
+      'subscribers on all nodes',
     run: publish(false),
   },
   {
@@ -151,7 +152,7 @@ const ROWS: readonly Row[] = [
     flags: [...FLAGS, 'fast'],
     since: '7.0.0',
     usage: 'shardchannel message',
-    summary: 'The same for a sharded channel',
+    summary: 'Publishes a message to a shard channel',
     run: publish(true),
   },
   {
@@ -161,7 +162,7 @@ const ROWS: readonly Row[] = [
     since: '2.8.0',
     usage:
       'CHANNELS [pattern] | NUMSUB [channel [channel ...]] | NUMPAT | SHARDCHANNELS [pattern] | SHARDNUMSUB [shardchannel [shardchannel ...]]',
-    summary: 'Tells who listens to what, over all nodes',
+    summary: 'Lists channels and counts subscribers across all nodes',
     run: pubSub,
   },
 ];

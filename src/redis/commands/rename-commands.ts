@@ -174,9 +174,7 @@ export async function inSteps(ask: Ask, { from, to, moves, replaces }: Omit<Tran
     if (deleted.type === 'transaction' && deleted.replies !== null) return 'done';
     outdated = { key: to, version: written, expiresAtMs };
   }
-  throw new CommandError(
-    'ERR the key changes faster than it can be copied; it is still there, and perhaps a copy of it',
-  );
+  throw new CommandError('ERR the key changes faster than it can be copied; it still exists, and a copy may exist too');
 }
 
 /** Undefined: it is no such value any more. */
@@ -235,8 +233,7 @@ const ROWS: readonly Row[] = [
     flags: ['write'],
     since: '1.0.0',
     usage: 'key newkey',
-    summary:
-      'Gives a value another key, whatever that has had: in one step for keys of one slot, but for strings above 1 MiB',
+    summary: 'Renames a key, overwriting the target; atomic within one hash slot, except for strings above 1 MiB',
     transfer: rename(true),
   },
   {
@@ -245,7 +242,7 @@ const ROWS: readonly Row[] = [
     flags: ['write', 'fast'],
     since: '1.0.0',
     usage: 'key newkey',
-    summary: 'The same if the other key does not exist',
+    summary: 'Renames a key if the target does not exist',
     transfer: rename(false),
   },
   {
@@ -254,7 +251,7 @@ const ROWS: readonly Row[] = [
     flags: ['write', 'denyoom'],
     since: '6.2.0',
     usage: 'source destination [DB destination-db] [REPLACE]',
-    summary: 'Copies a value and its time to live to another key',
+    summary: 'Copies a value and its TTL to another key',
     transfer: copy,
   },
   {
@@ -263,7 +260,7 @@ const ROWS: readonly Row[] = [
     flags: ['write', 'fast'],
     since: '1.0.0',
     usage: 'key db',
-    summary: 'Moves a key to another database, unless that has one of this name: among 0 to 7 in one step',
+    summary: 'Moves a key to another database, unless it exists there; atomic among databases 0 to 7',
     keys: ONE_KEY,
     transfer: move,
   },

@@ -48,7 +48,7 @@ function latency(_: RedisClient, args: readonly Buffer[]): Reply {
 
 function modules(_: RedisClient, args: readonly Buffer[]): Reply {
   if (word(args, 0) === 'list' && args.length === 1) return [];
-  throw new CommandError('ERR there are no modules');
+  throw new CommandError('ERR modules are not supported');
 }
 
 const ROWS: readonly Omit<Command, 'group' | 'keys'>[] = [
@@ -58,7 +58,7 @@ const ROWS: readonly Omit<Command, 'group' | 'keys'>[] = [
     flags: ['fast', ...FLAGS],
     since: '2.8.12',
     usage: '',
-    summary: 'Each node is a master without replicas to its clients',
+    summary: 'Reports every node as a master without replicas',
     run: () => ['master', 0, []],
   },
   {
@@ -67,7 +67,8 @@ const ROWS: readonly Omit<Command, 'group' | 'keys'>[] = [
     flags: [],
     since: '3.0.0',
     usage: 'numreplicas timeout',
-    summary: 'How many nodes may fail without a loss of what was written: it is answered only when it is kept so',
+    summary:
+      'Returns how many nodes may fail without losing acknowledged writes; every write is replicated before its reply',
     run: wait,
   },
   {
@@ -77,7 +78,8 @@ const ROWS: readonly Omit<Command, 'group' | 'keys'>[] = [
     since: '7.2.0',
     usage: 'numlocal numreplicas timeout',
     summary:
-      'As WAIT, for copies on disk: it counts them in raft mode and with `--persist always`, and otherwise returns 0 and 0',
+      'Like WAIT, for copies on disk: it counts them in raft mode and with `--persist always`, and otherwise ' +
+      'returns 0 and 0',
     run: waitForDisks,
   },
   {
@@ -86,7 +88,7 @@ const ROWS: readonly Omit<Command, 'group' | 'keys'>[] = [
     flags: ['admin', ...FLAGS],
     since: '2.8.13',
     usage: 'LATEST | HISTORY event | RESET [event [event ...]]',
-    summary: 'Notes nothing: `SLOWLOG` and metrics tell what takes long',
+    summary: 'Records no events: use `SLOWLOG` and the metrics',
     run: latency,
   },
   {
@@ -95,7 +97,7 @@ const ROWS: readonly Omit<Command, 'group' | 'keys'>[] = [
     flags: ['admin'],
     since: '4.0.0',
     usage: 'LIST',
-    summary: 'There are none',
+    summary: 'Returns an empty list: modules are not supported',
     run: modules,
   },
 ];

@@ -208,7 +208,8 @@ function withLists(call: Call, text: Buffer, encodedReply: Uint8Array, ask?: Ask
   const wanted = wantedLists(encodedReply);
   if (wanted === undefined) return encodedReply;
   const { client, listed: { lists: before, runs } = { lists: [], runs: 0 } } = call;
-  if (runs === MOST_RUNS) throw new CommandError('ERR the script calls KEYS with ever new patterns; nothing is done');
+  if (runs === MOST_RUNS)
+    throw new CommandError('ERR the script keeps calling KEYS with new patterns; nothing was changed');
   const again = async (askNow: Ask): Promise<Uint8Array> => {
     const lists = await makeLists(before, wanted, (database, prefix) => client.keys(database, prefix));
     return execute({ ...call, listed: { lists, runs: runs + 1 } }, text, askNow);
@@ -321,7 +322,7 @@ const EVALS: readonly Omit<Command, 'group' | 'keys' | 'arity'>[] = [
     flags: FLAGS,
     since: '2.6.0',
     usage: `script ${USAGE}`,
-    summary: 'Runs a script in Lua, all at once, for keys of one slot: those that it names, and others that it builds',
+    summary: 'Runs a Lua script atomically on the keys of one hash slot, both declared and computed ones',
     run: evaluate(false),
   },
   {
@@ -329,7 +330,7 @@ const EVALS: readonly Omit<Command, 'group' | 'keys' | 'arity'>[] = [
     flags: FLAGS,
     since: '2.6.0',
     usage: `sha1 ${USAGE}`,
-    summary: 'The same for a script that is known, by its SHA-1',
+    summary: 'Runs a cached script by its SHA-1 digest',
     run: evaluateKnown(false),
   },
   {
@@ -337,7 +338,7 @@ const EVALS: readonly Omit<Command, 'group' | 'keys' | 'arity'>[] = [
     flags: READS,
     since: '7.0.0',
     usage: `script ${USAGE}`,
-    summary: 'As EVAL, for a script that only reads',
+    summary: 'Read-only EVAL',
     run: evaluate(true),
   },
   {
@@ -345,7 +346,7 @@ const EVALS: readonly Omit<Command, 'group' | 'keys' | 'arity'>[] = [
     flags: READS,
     since: '7.0.0',
     usage: `sha1 ${USAGE}`,
-    summary: 'As EVALSHA, for a script that only reads',
+    summary: 'Read-only EVALSHA',
     run: evaluateKnown(true),
   },
 ];
@@ -360,7 +361,7 @@ export const SCRIPT_COMMANDS: readonly Command[] = [
     group: 'scripting',
     since: '2.6.0',
     usage: 'LOAD script | EXISTS sha1 [sha1 ...] | FLUSH [ASYNC | SYNC] | KILL',
-    summary: 'Makes scripts known for EVALSHA, and forgets them',
+    summary: 'Manages the script cache',
     run: script,
   },
 ];

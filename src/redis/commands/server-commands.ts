@@ -21,7 +21,8 @@ function config(client: RedisClient, args: readonly Buffer[]): Reply | Promise<R
   }
   if (subcommand !== 'get') {
     throw new CommandError(
-      `ERR CONFIG ${subcommand.toUpperCase()} failed - settings are those that the node was started with`,
+      `ERR CONFIG ${subcommand.toUpperCase()} failed - settings cannot be changed at run time; restart the ` +
+        'node with other flags',
     );
   }
   if (args.length < 2) throw new CommandError("ERR wrong number of arguments for 'config|get' command");
@@ -128,7 +129,7 @@ export function introspectionCommands(table: ReadonlyMap<string, Command>, secti
       since: '1.0.0',
       usage: '[section [section ...]]',
       summary:
-        'What this node is and does, in the words of Redis. Keys that expire are not counted: `expires` is always 0',
+        'Returns information and statistics about this node. Keys with a TTL are not counted: `expires` is always 0',
       run: async (client, args) => ({
         type: 'text',
         text: await infoText(
@@ -144,7 +145,7 @@ export function introspectionCommands(table: ReadonlyMap<string, Command>, secti
       since: '2.8.13',
       usage:
         '[INFO [name ...] | DOCS [name ...] | COUNT | LIST [FILTERBY (MODULE name | ACLCAT category | PATTERN pattern)] | GETKEYS name [argument ...]]',
-      summary: 'This table',
+      summary: 'Describes the supported commands',
       run: (_, args) => describeCommands(table, args),
     },
   ];
@@ -160,7 +161,8 @@ export function serverCommands(table: ReadonlyMap<string, Command>): readonly Co
       since: '2.0.0',
       usage: 'GET pattern [pattern ...] | SET name value [name value ...] | RESETSTAT',
       summary:
-        'Settings that clients ask for; they are changed where the node is started, but for `notify-keyspace-events`. Those for packing, like `hash-max-listpack-entries`, are taken and have no effect. RESETSTAT has INFO count anew',
+        'Reads settings. Only `notify-keyspace-events` can be changed at run time. Encoding settings, like ' +
+        '`hash-max-listpack-entries`, are accepted and have no effect. RESETSTAT resets the statistics of INFO',
       isBarrier: true,
       run: config,
     },
@@ -169,7 +171,7 @@ export function serverCommands(table: ReadonlyMap<string, Command>): readonly Co
       arity: 1,
       since: '2.6.0',
       usage: '',
-      summary: "Seconds since 1970 and microseconds, by the node's clock",
+      summary: 'Returns the Unix time of the node in seconds and microseconds',
       run: () => {
         const nowMs = Date.now();
         return [String(Math.floor(nowMs / 1000)), String((nowMs % 1000) * 1000)];
@@ -180,7 +182,7 @@ export function serverCommands(table: ReadonlyMap<string, Command>): readonly Co
       arity: -2,
       since: '7.0.0',
       usage: 'FLUSH [ASYNC | SYNC]',
-      summary: 'There are no functions: FLUSH has nothing to do, the rest is refused',
+      summary: 'Functions are not supported: FLUSH has no effect, and other subcommands are errors',
       run: (_, args) => {
         if (word(args, 0) === 'flush') return OK;
         throw args.length === 0 ? syntaxError() : new CommandError('ERR functions are not supported');

@@ -10,6 +10,12 @@ import { isTuning, type Refusal } from './tunings.js';
 
 const KEY_EVENTS = 'notify-keyspace-events';
 const POLICIES: Readonly<Partial<Record<string, string>>> = { lru: 'allkeys-lru', ttl: 'volatile-ttl' };
+/** The flags of `node start` that correspond to settings of Redis. */
+const FLAGS = new Map([
+  ['maxmemory', '--max-memory'],
+  ['maxmemory-policy', '--eviction'],
+  ['appendonly', '--persist'],
+]);
 
 export function evictionPolicy({ evictionPolicy: policy }: RedisNode): string {
   return POLICIES[policy] ?? policy;
@@ -52,8 +58,11 @@ export async function changeSetting({ node, authContext }: RedisClient, args: re
   const others = changes.filter(([name]) => !isTuning(name));
   const isOfKeyEvents = changes.length === 1 && word(args, 0) === KEY_EVENTS;
   // Programs make sure of what they need, like `maxmemory-policy noeviction`: what is so already is granted.
-  if (!isOfKeyEvents && others.some(([name, text]) => now[name] !== text && !waivesDurability(name, text))) {
-    throw new CommandError('ERR CONFIG SET failed - settings are those that the node was started with');
+  const fixed = others.find(([name, text]) => now[name] !== text && !waivesDurability(name, text));
+  if (!isOfKeyEvents && fixed !== undefined) {
+    const [name] = fixed;
+    const advice = `restart the node with ${FLAGS.get(name) ?? 'other flags'}`;
+    throw new CommandError(`ERR CONFIG SET failed - '${name.slice(0, 128)}' cannot be changed at run time; ${advice}`);
   }
   authContext.may('admin');
   const refusal = isOfKeyEvents

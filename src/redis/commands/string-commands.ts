@@ -167,7 +167,7 @@ function mget(client: RedisClient, keys: readonly Buffer[]): Promise<Reply> {
     if (value !== null) bytes += value instanceof Uint8Array ? value.length : value.value.bytes;
     if (bytes <= most) return value;
     releaseRedisReply(value);
-    throw new CommandError(`ERR the values have more than ${most} bytes; ask for fewer keys at a time`);
+    throw new CommandError(`ERR the values exceed ${most} bytes; request fewer keys at a time`);
   };
   return forEachKey(keys, getOne, releaseRedisReply);
 }
@@ -207,7 +207,7 @@ const ROWS: readonly CommandRow[] = [
     flags: READ,
     since: '1.0.0',
     usage: 'key',
-    summary: 'The value of a key',
+    summary: 'Returns the value of a key',
     plan: planGet,
   },
   {
@@ -217,7 +217,7 @@ const ROWS: readonly CommandRow[] = [
     since: '1.0.0',
     usage:
       'key value [NX | XX] [GET] [EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT unix-time-milliseconds | KEEPTTL]',
-    summary: 'Sets the value of a key, and when it ends',
+    summary: 'Sets the value of a key, and optionally its TTL',
     plan: planSet,
   },
   {
@@ -226,7 +226,7 @@ const ROWS: readonly CommandRow[] = [
     flags: WRITE,
     since: '1.0.0',
     usage: 'key value',
-    summary: 'Sets a key that does not exist',
+    summary: 'Sets a key if it does not exist',
     plan: (args) =>
       ask({ ...plainSet(arg(args, 0), arg(args, 1)), condition: { type: 'absent' } }, ({ applied }) =>
         applied ? 1 : 0,
@@ -238,7 +238,7 @@ const ROWS: readonly CommandRow[] = [
     flags: WRITE,
     since: '2.0.0',
     usage: 'key seconds value',
-    summary: 'Sets a key with a time to live in seconds',
+    summary: 'Sets a key with a TTL in seconds',
     plan: setWith('ex', 'setex'),
   },
   {
@@ -247,7 +247,7 @@ const ROWS: readonly CommandRow[] = [
     flags: WRITE,
     since: '2.6.0',
     usage: 'key milliseconds value',
-    summary: 'Sets a key with a time to live in milliseconds',
+    summary: 'Sets a key with a TTL in milliseconds',
     plan: setWith('px', 'psetex'),
   },
   {
@@ -256,7 +256,7 @@ const ROWS: readonly CommandRow[] = [
     flags: WRITE,
     since: '1.0.0',
     usage: 'key value',
-    summary: 'Sets a key and tells the value that it had',
+    summary: 'Sets a key, and returns its previous value',
     plan: (args) => ask({ ...plainSet(arg(args, 0), arg(args, 1)), returnOld: true }, ({ old }) => old),
   },
   {
@@ -265,7 +265,7 @@ const ROWS: readonly CommandRow[] = [
     flags: ['write', 'fast'],
     since: '6.2.0',
     usage: 'key',
-    summary: 'Deletes a key and tells the value that it had',
+    summary: 'Deletes a key, and returns its value',
     plan: (args) =>
       ask({ type: 'delete', key: arg(args, 0), condition: ALWAYS, returnOld: true }, ({ old }) => old ?? null),
   },
@@ -275,7 +275,7 @@ const ROWS: readonly CommandRow[] = [
     flags: ['write', 'fast'],
     since: '6.2.0',
     usage: 'key [EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT unix-time-milliseconds | PERSIST]',
-    summary: 'Tells the value of a key and changes when it ends',
+    summary: 'Returns the value of a key, and changes its TTL',
     plan: getEx,
   },
   {
@@ -285,7 +285,7 @@ const ROWS: readonly CommandRow[] = [
     keys: ALL_KEYS,
     since: '1.0.0',
     usage: 'key [key ...]',
-    summary: 'The values of several keys, each read by itself',
+    summary: 'Returns the values of several keys; not atomic across keys',
     run: mget,
     plan: (keys) => ({
       ...askEach<'get'>(
@@ -302,7 +302,7 @@ const ROWS: readonly CommandRow[] = [
     keys: [1, -1, 2],
     since: '1.0.1',
     usage: 'key value [key value ...]',
-    summary: 'Sets several keys, each by itself: others may see some of them set and not the rest',
+    summary: 'Sets several keys; not atomic across keys',
     plan: (args) => askEach(setsOf('mset', args), ok),
   },
   {
@@ -312,7 +312,7 @@ const ROWS: readonly CommandRow[] = [
     keys: [1, -1, 2],
     since: '1.0.1',
     usage: 'key value [key value ...]',
-    summary: 'Sets several keys at once if none of them exists; in ecc mode keys of one slot',
+    summary: 'Sets several keys atomically if none of them exists; in ecc mode they must share a hash slot',
     run: setAllIfAbsent,
     handler: setAllWhereMissing,
   },
@@ -322,7 +322,7 @@ const ROWS: readonly CommandRow[] = [
     flags: WRITE,
     since: '1.0.0',
     usage: 'key',
-    summary: 'Adds 1 to an integer',
+    summary: 'Increments an integer by 1',
     plan: (args) => increment(arg(args, 0), 1n),
   },
   {
@@ -331,7 +331,7 @@ const ROWS: readonly CommandRow[] = [
     flags: WRITE,
     since: '1.0.0',
     usage: 'key',
-    summary: 'Takes 1 from an integer',
+    summary: 'Decrements an integer by 1',
     plan: (args) => increment(arg(args, 0), -1n),
   },
   {
@@ -340,7 +340,7 @@ const ROWS: readonly CommandRow[] = [
     flags: WRITE,
     since: '1.0.0',
     usage: 'key increment',
-    summary: 'Adds to an integer',
+    summary: 'Increments an integer',
     plan: (args) => increment(arg(args, 0), int64(arg(args, 1))),
   },
   {
@@ -349,7 +349,7 @@ const ROWS: readonly CommandRow[] = [
     flags: WRITE,
     since: '1.0.0',
     usage: 'key decrement',
-    summary: 'Takes from an integer',
+    summary: 'Decrements an integer',
     plan: (args) => {
       const delta = int64(arg(args, 1));
       if (delta === -(2n ** 63n)) throw new CommandError('ERR decrement would overflow');
@@ -362,7 +362,7 @@ const ROWS: readonly CommandRow[] = [
     flags: WRITE,
     since: '2.6.0',
     usage: 'key increment',
-    summary: 'Adds to a decimal number',
+    summary: 'Increments a decimal number',
     plan: addDecimal,
   },
   {
@@ -371,7 +371,7 @@ const ROWS: readonly CommandRow[] = [
     flags: WRITE,
     since: '2.0.0',
     usage: 'key value',
-    summary: 'Adds bytes to the end of a value',
+    summary: 'Appends bytes to a value',
     plan: (args) => ask({ type: 'append', key: arg(args, 0), value: arg(args, 1) }, ({ valueBytes }) => valueBytes),
   },
   {
@@ -380,7 +380,7 @@ const ROWS: readonly CommandRow[] = [
     flags: READ,
     since: '2.2.0',
     usage: 'key',
-    summary: 'The length of a value in bytes',
+    summary: 'Returns the length of a value in bytes',
     plan: strlen,
   },
   {
@@ -389,7 +389,7 @@ const ROWS: readonly CommandRow[] = [
     flags: ['readonly'],
     since: '2.4.0',
     usage: 'key start end',
-    summary: 'A part of a value, both ends included',
+    summary: 'Returns an inclusive byte range of a value',
     plan: getRange,
   },
   {
@@ -398,7 +398,7 @@ const ROWS: readonly CommandRow[] = [
     flags: ['readonly'],
     since: '1.0.0',
     usage: 'key start end',
-    summary: 'The older name of GETRANGE',
+    summary: 'Old name of GETRANGE',
     plan: getRange,
   },
   {
@@ -407,7 +407,7 @@ const ROWS: readonly CommandRow[] = [
     flags: ['write', 'denyoom'],
     since: '2.2.0',
     usage: 'key offset value',
-    summary: 'Writes over a part of a value',
+    summary: 'Overwrites part of a value',
     plan: setRange,
   },
 ];

@@ -182,7 +182,7 @@ async function whereKeysAre(
     if (watched.length === 0) return undefined;
     const most = LIMITS.maxTransactionBytes;
     throw new CommandError(
-      `ERR the transaction is about values of more than ${most} bytes, or too many keys; nothing is done`,
+      `ERR the transaction touches more than ${most} bytes of values, or too many keys; nothing was changed`,
     );
   }
   if ('refused' in answer) return { type: 'written', bytes: answer.refused };
@@ -205,7 +205,7 @@ function retriesFor({ node }: RedisClient, steps: readonly Step[], isWatched: bo
 }
 
 function onlyKeys(): CommandError {
-  return new CommandError('ERR after WATCH a transaction can have commands for single keys only; nothing is done');
+  return new CommandError('ERR after WATCH a transaction can contain only single-key commands; nothing was changed');
 }
 
 /** Undefined: it is too large for one step, nothing is done, and nobody has asked for more than one behind the other. */
@@ -286,7 +286,7 @@ export const TRANSACTION_COMMANDS: readonly Command[] = [
     group: 'transactions',
     since: '1.2.0',
     usage: '',
-    summary: 'Keeps the commands that follow until EXEC',
+    summary: 'Starts a transaction: queues commands until EXEC',
     run: begin,
   },
   {
@@ -298,7 +298,8 @@ export const TRANSACTION_COMMANDS: readonly Command[] = [
     since: '1.2.0',
     usage: '',
     summary:
-      'Carries them out: all at once for keys of one slot, in raft mode for all keys; else in order, and others may see the middle',
+      'Runs the queued commands: atomically if all keys share a hash slot, or in raft mode; otherwise in ' +
+      'order, without isolation',
     isBarrier: true,
     run: async (client) => {
       client.isExecuting = true;
@@ -317,7 +318,7 @@ export const TRANSACTION_COMMANDS: readonly Command[] = [
     group: 'transactions',
     since: '2.0.0',
     usage: '',
-    summary: 'Forgets them',
+    summary: 'Discards the queued commands',
     run: (client) => {
       end(client, 'DISCARD');
       return OK;
@@ -331,7 +332,7 @@ export const TRANSACTION_COMMANDS: readonly Command[] = [
     group: 'transactions',
     since: '2.2.0',
     usage: 'key [key ...]',
-    summary: 'Lets EXEC do nothing if one of the keys changes before it, its time to live included',
+    summary: 'Aborts the next EXEC if one of the keys or its TTL changes',
     // What is read behind it has to be what is watched, or newer.
     isBarrier: true,
     run: watch,
@@ -344,7 +345,7 @@ export const TRANSACTION_COMMANDS: readonly Command[] = [
     group: 'transactions',
     since: '2.2.0',
     usage: '',
-    summary: 'Forgets what is watched',
+    summary: 'Clears the watched keys',
     run: (client) => {
       client.watched = [];
       return OK;

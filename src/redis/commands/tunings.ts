@@ -53,7 +53,7 @@ export class Tunings {
   change(changes: readonly (readonly [name: string, text: string])[]): Refusal | undefined {
     for (const [name, text] of changes) {
       const { least = 0 } = TUNINGS.get(currentName(name)) ?? {};
-      if (!(numberIn(text) >= least)) return { name, problem: `argument must be a whole number from ${least} on` };
+      if (!(numberIn(text) >= least)) return { name, problem: `argument must be an integer of at least ${least}` };
     }
     for (const [name, text] of changes) this.values.set(currentName(name), numberIn(text));
     return undefined;

@@ -45,7 +45,7 @@ export function wrongType(): CommandError {
 
 /** How keys come into one slot. @param isCluster at the port for cluster clients: they have database 0 alone */
 export function waysTogether(isCluster: boolean): string {
-  const braces = 'give them a common part in braces, like {cart:7}items and {cart:7}total';
+  const braces = 'give them a common hash tag, like {cart:7}items and {cart:7}total';
   return isCluster ? braces : `${braces}, or use one of the databases 8 to 15, whose keys are all in one slot`;
 }
 

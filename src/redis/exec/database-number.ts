@@ -4,7 +4,7 @@ import { CommandError, integer } from './command.js';
 import type { RedisNode } from '../server/redis-client.js';
 
 export const NOT_YET =
-  'databases other than 0 need release 0.3.0 on all nodes: dcache cluster status names those that are older';
+  'databases other than 0 need release 0.3.0 on all nodes: dcache cluster status lists the older nodes';
 
 /** @throws CommandError */
 export function databaseNumber(bytes: Buffer): number {

@@ -27,7 +27,7 @@ export function findCommand(
   client.askedAtMs = performance.now();
   if (excessBytes > 0) {
     const limits = `at most ${LIMITS.maxRedisRequestBytes} are allowed, and ${LIMITS.maxValueBytes} for a value`;
-    return new CommandError(`ERR the request has ${excessBytes} bytes, ${limits}; nothing is done`);
+    return new CommandError(`ERR the request has ${excessBytes} bytes, ${limits}; nothing was changed`);
   }
   const { arity } = command;
   const fits = arity > 0 ? args.length === arity : args.length >= -arity;

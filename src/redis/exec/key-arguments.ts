@@ -3,7 +3,7 @@ import { markOf } from '../../store/databases.js';
 import type { CommandFacts } from './command-facts.js';
 import { mapPaced, type Paced } from './pacing.js';
 
-function shardCountsOf({ keys, findKeys }: CommandFacts, args: readonly Buffer[]): (place: number) => boolean {
+function keyPredicateOf({ keys, findKeys }: CommandFacts, args: readonly Buffer[]): (place: number) => boolean {
   const ranges = findKeys === undefined ? [keys] : [keys, findKeys(args)];
   return (place) =>
     ranges.some(([first, last, step]) => {
@@ -14,7 +14,7 @@ function shardCountsOf({ keys, findKeys }: CommandFacts, args: readonly Buffer[]
 
 /** The keys among the words that follow a command's name. */
 export function keysAmong(command: CommandFacts, args: readonly Buffer[]): readonly Buffer[] {
-  const isKey = shardCountsOf(command, args);
+  const isKey = keyPredicateOf(command, args);
   return args.filter((_, place) => isKey(place));
 }
 
@@ -39,7 +39,7 @@ function marking(
   command: CommandFacts,
   args: readonly Buffer[],
 ): (word: Buffer, place: number) => Buffer {
-  const isKey = shardCountsOf(command, args);
+  const isKey = keyPredicateOf(command, args);
   const mark = markOf(database);
   return (word, place) => (isKey(place) && word.length > 0 ? Buffer.concat([mark, word]) : word);
 }

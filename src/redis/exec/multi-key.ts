@@ -32,7 +32,9 @@ export async function writeEachKey<Item, Result>(
 }
 
 export function partlyWritten(left: number, all: number, cause: DcacheError): DcacheError {
-  return new DcacheError('OUTCOME_UNKNOWN', `${left} of ${all} keys may not be written (${cause.message})`, { cause });
+  return new DcacheError('OUTCOME_UNKNOWN', `${left} of ${all} keys may not have been written (${cause.message})`, {
+    cause,
+  });
 }
 
 /** As many at a time as a connection may have under way; nothing more is begun after a failure. */

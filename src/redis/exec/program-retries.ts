@@ -42,7 +42,7 @@ export async function askProgram(ask: Ask, keys: readonly Uint8Array[], script: 
   const requests = keys.map((each): KeyRequest => ({ type: 'get', key: each, hash: { type: 'any' } }));
   const answer = await ask({ type: 'transaction', key, unchanged: [], requests, script });
   if (answer.type === 'transaction' && answer.encodedReply !== undefined) return answer.encodedReply;
-  throw new DcacheError('INTERNAL', 'a script was answered without what it has told');
+  throw new DcacheError('INTERNAL', 'the reply to a script has no result');
 }
 
 /** As `askProgram`, with retries. If none succeeds, the last refusal is returned or thrown as `askProgram` would. */

@@ -94,8 +94,8 @@ class Batch {
 
   async run(ask: Ask): Promise<void> {
     const { all } = this;
-    const encodedReply = all.length === 1 && all[0]?.program.digest === '' ? undefined : await this.askTogether(ask);
-    for (const [i, waiting] of all.entries()) await waiting.finish(ask, encodedReply?.[i]);
+    const results = all.length === 1 && all[0]?.program.digest === '' ? undefined : await this.askTogether(ask);
+    for (const [i, waiting] of all.entries()) await waiting.finish(ask, results?.[i]);
   }
 
   fail(error: unknown): void {

@@ -33,8 +33,8 @@ const changes =
   () => {
     const key = keys.find(deed.isWritten);
     if (key === undefined) return [];
-    const encodedReply = typeof name === 'function' ? name(deed.args) : (name ?? deed.command.name);
-    return [...event(of, encodedReply, key), ...ifGone(deed, key)];
+    const eventName = typeof name === 'function' ? name(deed.args) : (name ?? deed.command.name);
+    return [...event(of, eventName, key), ...ifGone(deed, key)];
   };
 
 /** As `changes`, of one that is told although it has found nothing to change. */

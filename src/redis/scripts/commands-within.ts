@@ -94,7 +94,7 @@ export function commandWithin(within: CommandsWithin, all: readonly Buffer[]): R
       return within.scope.lists().find(asked, (names) => within.onBytes?.(0, names));
     }
     if (!ABOUT_ALL.has(name)) throw new CommandError('ERR This Redis command is not allowed from script');
-    throw new CommandError(`ERR ${name.toUpperCase()} is about all keys; ask for it outside of the script`);
+    throw new CommandError(`ERR ${name.toUpperCase()} operates on all keys; call it outside the script`);
   } catch (error) {
     return failed(within, error);
   }
@@ -125,8 +125,8 @@ function commandOf({ table, isReadOnly, onWrite }: CommandsWithin, all: readonly
   const command = table.get(name);
   if (command === undefined) {
     const reason = unsupportedReason(name);
-    const encodedReply = reason === undefined ? '' : `: ${name.toUpperCase()}; ${reason}`;
-    throw new CommandError(`ERR Unknown Redis command called from script${encodedReply}`);
+    const suffix = reason === undefined ? '' : `: ${name.toUpperCase()}; ${reason}`;
+    throw new CommandError(`ERR Unknown Redis command called from script${suffix}`);
   }
   const { arity } = command;
   if (arity > 0 ? all.length !== arity : all.length < -arity) {
@@ -285,7 +285,8 @@ function requireUsable({ keys, scope }: CommandsWithin, key: Uint8Array): void {
   const name = Buffer.from(nameOf(key)).toString().slice(0, 200);
   if (scope === undefined) {
     throw new CommandError(
-      `ERR the script uses the key '${name}', which it does not declare: name all keys behind their number, as in EVAL script 1 ${name}, and read them from KEYS`,
+      `ERR the script uses the undeclared key '${name}': pass all keys after numkeys, as in EVAL script 1 ` +
+        `${name}, and read them from KEYS`,
     );
   }
   if (!mayUseKey(scope, nameOf(key))) throw new CommandError(`NOPERM the user may not use the key "${name}"`);
@@ -293,7 +294,7 @@ function requireUsable({ keys, scope }: CommandsWithin, key: Uint8Array): void {
 }
 
 function elsewhere(name: string, isCluster: boolean): CommandError {
-  const problem = `CROSSSLOT the script uses the key '${name}', which is in another slot than those that it declares`;
+  const problem = `CROSSSLOT the script uses the key '${name}', which is not in the hash slot of its declared keys`;
   return new CommandError(`${problem}: ${waysTogether(isCluster)}`);
 }
 

@@ -91,8 +91,10 @@ export async function makeLists(
         bytes += name.length + 1;
       }
       if (bytes > LIMITS.maxScriptListBytes) {
-        const most = `more than ${LIMITS.maxScriptListBytes} bytes of names`;
-        throw new CommandError(`ERR KEYS in the script finds ${most}; nothing is done: use SCAN outside of it`);
+        const most = `more than ${LIMITS.maxScriptListBytes} bytes of key names`;
+        throw new CommandError(
+          `ERR KEYS in the script matches ${most}; nothing was changed: use SCAN outside the script`,
+        );
       }
     }
   }

@@ -155,7 +155,7 @@ function composedValue(reply: Exclude<Extract<Reply, object>, Uint8Array>, own: 
       return luaValue(reply.whole(), own);
     case 'bulks':
     case 'written':
-      throw new Error('scripts call no scripts');
+      throw new Error('a script cannot call another script');
     case 'no-array':
       return own === 3 ? undefined : false;
     default:

@@ -81,7 +81,7 @@ export function redisLibrary(host: () => ScriptHost): Readonly<Record<string, Bu
     if (words.length < values.length) return refusal('Lua redis lib command arguments must be strings or integers');
     return words;
   };
-  const encodedReply = ({ machine }: Arguments, value: Value, raises: boolean): Values => {
+  const deliver = ({ machine }: Arguments, value: Value, raises: boolean): Values => {
     if (typeof value === 'string') machine.make(value.length);
     if (value instanceof LuaTable) machine.step(value.length * ITEM_STEPS);
     if (raises) throw new LuaError(value, machine.line);
@@ -90,7 +90,7 @@ export function redisLibrary(host: () => ScriptHost): Readonly<Record<string, Bu
   const inTurns = function* (args: Arguments, words: readonly Buffer[], raises: boolean): Paced<Values> {
     const { protocol } = host();
     const reply = yield* host().commandTimeSliced(words);
-    if (!isList(reply)) return encodedReply(args, luaValue(reply, protocol), raises && isError(reply));
+    if (!isList(reply)) return deliver(args, luaValue(reply, protocol), raises && isError(reply));
     const items = yield* mapPaced(reply, (item) => {
       args.machine.step(ITEM_STEPS);
       return luaValue(item, protocol);
@@ -103,7 +103,7 @@ export function redisLibrary(host: () => ScriptHost): Readonly<Record<string, Bu
       const words = wordsOf(args);
       if (args.mayPause && !('type' in words)) return args.machine.inPieces(inTurns(args, words, raises));
       const reply = 'type' in words ? words : host().command(words);
-      return encodedReply(args, luaValue(reply, host().protocol), raises && isError(reply));
+      return deliver(args, luaValue(reply, host().protocol), raises && isError(reply));
     };
   };
   const answer = (field: 'err' | 'ok'): Builtin => {
@@ -112,8 +112,8 @@ export function redisLibrary(host: () => ScriptHost): Readonly<Record<string, Bu
       if (args.count !== 1 || typeof text !== 'string')
         return [LuaTable.of({ err: 'ERR wrong number or type of arguments' })];
       if (field === 'ok') return [LuaTable.of({ ok: text })];
-      const encodedReply = text.startsWith('-') ? text.slice(1) : text;
-      return [LuaTable.of({ err: encodedReply.includes(' ') ? encodedReply : `ERR ${encodedReply}` })];
+      const message = text.startsWith('-') ? text.slice(1) : text;
+      return [LuaTable.of({ err: message.includes(' ') ? message : `ERR ${message}` })];
     };
   };
   return {

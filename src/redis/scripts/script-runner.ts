@@ -174,7 +174,7 @@ export class ScriptRunner implements ScriptEngine {
     const isOversized = error instanceof AnswerTooLong || error instanceof Stopped;
     if (error instanceof DeliveryTooLarge || (isOversized && this.quota.largest > 0)) return TOO_MUCH;
     if (error instanceof AnswerTooLong)
-      return stopped(`the script answers more than ${LIMITS.maxTransactionBytes} bytes`);
+      return stopped(`the reply of the script exceeds ${LIMITS.maxTransactionBytes} bytes`);
     if (error instanceof Stopped) {
       return this.items >= MANY_ITEMS ? TOO_MUCH : stopped(`the script takes too much ${error.why} and was stopped`);
     }
@@ -183,7 +183,7 @@ export class ScriptRunner implements ScriptEngine {
     if (error instanceof RangeError) return stopped('the script takes too much memory and was stopped');
     // A defect, which is no reason to end: the same script would end the next node as well.
     this.log.error(errorFields(error), 'a script failed');
-    return stopped('the script has come to a defect of the server');
+    return stopped('the script hit an internal error of the server');
   }
 
   /** How much of what is stored the script goes through, as far as that is known. */
@@ -215,7 +215,7 @@ export class ScriptRunner implements ScriptEngine {
       isOvertaken: false,
       effects: () => effects,
       end: () => unwatch?.(),
-      step: () => (watch === undefined ? stopped('this node runs no long scripts') : turns.next().value),
+      step: () => (watch === undefined ? stopped('this node cannot run time-sliced scripts') : turns.next().value),
     };
     const unwatch = watch?.watchAll({ takers: 0, onChanged: (key) => void hear(key) });
     return long;
@@ -274,11 +274,11 @@ export class ScriptRunner implements ScriptEngine {
     let bytes = 0;
     for (const { program, readsOnly, digest, places } of batch) {
       const source = this.compiled.sourceOf(digest);
-      if (source === undefined && digest !== '') return stopped('the text of a script is not known here');
+      if (source === undefined && digest !== '') return stopped('the script is not cached on this node');
       const own = places.map((place) => keys[place]).filter((key) => key !== undefined);
       const answer = this.unlessWanting(this.runOne({ program, readsOnly: readsOnly || allRead }, own, source));
       bytes += answer.encodedReply.length;
-      if (answer.isStopped || bytes > LIMITS.maxTransactionBytes) return stopped('the scripts are too much together');
+      if (answer.isStopped || bytes > LIMITS.maxTransactionBytes) return stopped('the batch of scripts is too large');
       all.push(answer.encodedReply);
     }
     return { encodedReply: encodeBatchResults(all), isStopped: false };
@@ -316,7 +316,7 @@ export class ScriptRunner implements ScriptEngine {
     const names = new Set(keys.map(({ key }) => textOf(key)));
     const onBytes = (bytes: number, fields: number): void => {
       this.left.bytes -= weight * (bytes + fields * FIELD_BYTES);
-      if (this.left.bytes < 0) throw new DcacheError('VALUE_TOO_LARGE', 'the commands handle too much at a time');
+      if (this.left.bytes < 0) throw new DcacheError('VALUE_TOO_LARGE', 'the commands process too much data at a time');
     };
     const onPause = weight > 1 ? (): void => onBytes(0, ITEMS_A_PIECE) : undefined;
     return {
@@ -471,7 +471,7 @@ function fitsAnEntry({ unchanged, requests }: ReturnType<LongScript['effects']>)
 }
 
 function stopped(why: string): ScriptAnswer {
-  return { encodedReply: Buffer.from(errorText(`ERR ${why}; nothing is done`), 'latin1'), isStopped: true };
+  return { encodedReply: Buffer.from(errorText(`ERR ${why}; nothing was changed`), 'latin1'), isStopped: true };
 }
 
 function compileErrorText({ message }: CompileError): string {
@@ -479,6 +479,6 @@ function compileErrorText({ message }: CompileError): string {
 }
 
 function messageOf(value: Value, { machine }: Interpreter): string {
-  const encodedReply = value instanceof LuaTable ? value.get('err') : undefined;
-  return typeof encodedReply === 'string' ? encodedReply : `ERR ${machine.textOf(value)}`;
+  const message = value instanceof LuaTable ? value.get('err') : undefined;
+  return typeof message === 'string' ? message : `ERR ${machine.textOf(value)}`;
 }

@@ -13,7 +13,7 @@ export async function beginTracking(client: RedisClient, args: readonly Buffer[]
   await Promise.all([service.untilDatabases(), service.access.untilKnown()]);
   if (!service.hasDatabases) {
     throw new CommandError(
-      'ERR tracking needs release 0.3.0 on all nodes: dcache cluster status names those that are older',
+      'ERR tracking needs release 0.3.0 on all nodes: dcache cluster status lists the older nodes',
     );
   }
   // It has hung up meanwhile.
@@ -47,7 +47,7 @@ function optionsIn({ others }: RedisClient, args: readonly Buffer[]): TrackingOp
     } else throw syntaxError();
   }
   const [mode = 'default'] = modes;
-  if (modes.size > 1) throw new CommandError('ERR BCAST, OPTIN and OPTOUT exclude each other');
+  if (modes.size > 1) throw new CommandError('ERR BCAST, OPTIN and OPTOUT are mutually exclusive');
   if (mode !== 'bcast' && prefixes.length > 0)
     throw new CommandError('ERR PREFIX option requires BCAST mode to be enabled');
   return { mode, noLoop, redirect, prefixes: mode === 'bcast' && prefixes.length === 0 ? [''] : prefixes };

@@ -31,7 +31,7 @@ export class ClusterEvents {
   get all(): readonly ClusterEvent[] {
     const moves = this.moves.map(({ way, atMs, places }) => ({
       atMs,
-      text: `${way}${places === 1 ? '' : ` (${places} places)`}`,
+      text: `${way}${places === 1 ? '' : ` (${places} shard positions)`}`,
     }));
     return [...this.events, ...moves].sort((a, b) => b.atMs - a.atMs).slice(0, MOST_EVENTS);
   }
@@ -47,7 +47,7 @@ export class ClusterEvents {
       const isGone = view.missing.includes(nodeId);
       if (isGone && !before.missing.includes(nodeId) && !this.gone.has(nodeId)) {
         this.gone.add(nodeId);
-        this.add({ atMs, text: `${nodeId} is gone` });
+        this.add({ atMs, text: `${nodeId} is down` });
       } else if (!isGone && this.gone.delete(nodeId)) this.add({ atMs, text: `${nodeId} is back` });
     }
   }
@@ -58,7 +58,7 @@ export class ClusterEvents {
     for (const { id, holders } of map.groups) {
       const held = before?.groups[id]?.holders ?? holders;
       for (const [position, holder] of holders.entries()) {
-        if (held[position] !== holder) this.addMove(`${holder} has places of ${held[position]}`, atMs);
+        if (held[position] !== holder) this.addMove(`${holder} took over shards of ${held[position]}`, atMs);
       }
     }
   }
@@ -82,7 +82,7 @@ function changesOf(before: ClusterView, now: ClusterView): readonly string[] {
   const leader = now.members.find(({ raftId }) => raftId === now.leader)?.nodeId;
   return [
     ...(names ?? []).filter((nodeId) => !wasThere(nodeId)).map((nodeId) => `${nodeId} has joined`),
-    ...(known ?? []).filter((nodeId) => !isThere(nodeId)).map((nodeId) => `${nodeId} was taken out`),
+    ...(known ?? []).filter((nodeId) => !isThere(nodeId)).map((nodeId) => `${nodeId} was removed`),
     ...(leader === undefined || before.leader === now.leader ? [] : [`${leader} was elected leader`]),
   ];
 }

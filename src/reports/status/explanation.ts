@@ -53,7 +53,7 @@ export function explain(
 }
 
 export function describeExplanation({ summary: sentence, missing, underWay, order, toDo }: Explanation): string {
-  if (missing.length === 0 && toDo.length === 0) return `${sentence}\n\nEverything is where it should be.`;
+  if (missing.length === 0 && toDo.length === 0) return `${sentence}\n\nThe cluster is fully redundant.`;
   const paragraph = (title: string, items: readonly string[], otherwise: string, numbered = false): string => {
     const lines = items.length === 0 ? [otherwise] : items;
     return [title, ...lines.map((line, i) => `  ${numbered ? `${i + 1}.` : '-'} ${line}`)].join('\n');
@@ -61,64 +61,70 @@ export function describeExplanation({ summary: sentence, missing, underWay, orde
   return [
     sentence,
     paragraph('What is missing', missing, 'nothing'),
-    paragraph('What is being done', underWay, 'nothing, as long as nobody does what is said below'),
+    paragraph('What is being done', underWay, 'nothing, until an operator takes one of the steps below'),
     ...(order.length === 0 ? [] : [paragraph('In which order, and why', order, '', true)]),
-    paragraph('What you can do', toDo, 'nothing: it goes on by itself'),
+    paragraph('What you can do', toDo, 'nothing: recovery is automatic'),
   ].join('\n\n');
 }
 
 const ECC_ORDER = [
-  'Requests come first: a value whose segment is missing is rebuilt from any k of the others as soon as somebody asks for it.',
-  'A node that comes back gets every new write from its first moment on, in all its groups at once; otherwise it would never catch up.',
-  'Between the writes go the sealed segments, as fast as --recovery-rate, the links and the clients of the sending node allow. What it still has from before is not sent.',
-  'When all primaries that feed it in a group have compared what it holds, it is in sync there. Only from then on may another node fail in its place.',
-  'Last it takes over the partitions that others lead in its place; they first finish what they have accepted, so no request fails.',
+  'Client requests have priority: a value whose segment is missing is rebuilt on demand from any k other shards.',
+  'A returning node receives every new write from the start, in all its groups; otherwise it would never catch up.',
+  'Sealed segments are sent between the writes, as fast as --recovery-rate, the links and the client load ' +
+    'of the sender allow. Segments that the node still has are skipped.',
+  'The node is in sync in a group once all primaries of that group have verified its data. Only then does ' +
+    'it count towards fault tolerance.',
+  'Finally it becomes primary of its own partitions again. The acting primaries first complete their ' +
+    'requests in flight, so no request fails.',
 ];
 
 const RAFT_ORDER = [
-  'Requests come first: the log goes to a node that is behind in the same stream as to all others.',
-  'A node that comes back begins with its own snapshot and log. From the leader it gets the entries that it lacks, and a snapshot only if the leader has no longer all of them.',
-  'One that has lost its data folder begins empty, as a learner with a new raft id: what it once promised is gone with the folder, so it must not vote in its old place.',
-  'When it has caught up it votes, and only from then on may another node fail in its place.',
+  'Client requests have priority: a lagging node receives the log in the same stream as all other nodes.',
+  'A returning node starts from its own snapshot and log. The leader sends the missing entries, or a ' +
+    'snapshot if it no longer has all of them.',
+  'A node that has lost its data directory starts empty, as a learner with a new raft id: its earlier ' +
+    'votes are lost, so it must not vote under its old id.',
+  'It becomes a voter once it has caught up. Only then does it count towards fault tolerance.',
 ];
 
 const ANEW =
-  'or, if the disks of so many are gone for good that the rest is no majority: nobody can take new machines in; stop all nodes, remove their data folders, and start the cluster anew';
+  'or, if a majority of the disks is permanently lost, no new node can be admitted: stop all nodes, remove ' +
+  'their data directories, and start a new cluster';
 
 /** Without a majority nobody is taken in, under whatever name. */
 function canElect({ nodes, up, needed }: ClusterReport): boolean {
   return up >= needed || nodes.some(({ role }) => role === 'leader');
 }
 
-const DOES_NOT_SERVE = 'is up, and does not serve';
+const DOES_NOT_SERVE = 'is up, but not serving';
 
 /** Each reason once, for all whom it keeps. */
 function whoDoesNotServe(missing: readonly RecoveringNode[]): readonly string[] {
   const starting = missing.filter(({ stage }) => stage === 'starting');
   return [...new Set(starting.map(({ reason }) => reason))].map((told) => {
     const names = starting.filter(({ reason }) => reason === told).map(({ nodeId }) => nodeId);
-    return `${names.join(', ')} ${names.length === 1 ? DOES_NOT_SERVE : 'are up, and do not serve'}: ${told}`;
+    return `${names.join(', ')} ${names.length === 1 ? DOES_NOT_SERVE : 'are up, but not serving'}: ${told}`;
   });
 }
 
 function whatIsMissing(node: RecoveringNode): string {
   const { nodeId, stage, done, total, reason } = node;
-  const groups = `${done} of the ${total} groups that it has a place in`;
+  const groups = `${done} of its ${total} groups`;
   switch (stage) {
     case 'back':
-      return `${nodeId} has everything`;
+      return `${nodeId} is in sync`;
     case 'down':
-      return `${nodeId} does not answer`;
+      return `${nodeId} is unreachable`;
     case 'removed':
-      return `${nodeId} was taken out of the cluster for good, and its places in ${total} groups are empty`;
+      return `${nodeId} was removed from the cluster, and its shard positions in ${total} groups are vacant`;
     case 'starting':
     case 'short-of-nodes':
       return `${nodeId} ${DOES_NOT_SERVE}: ${reason}`;
     case 'waiting':
     case 'refilling':
-      return `${nodeId} is up, but what it holds is old or gone: it is in sync in ${groups}`;
+      return `${nodeId} is up, but its data is stale or lost: it is in sync in ${groups}`;
     case 'handing-back':
-      return `nothing of what ${nodeId} holds, but others still lead partitions of it`;
+      return `none of the data of ${nodeId}, but other nodes are still acting primaries of its partitions`;
     case 'learning':
       return `${nodeId} does not vote yet; it has ${done} of ${total} entries`;
     case 'catching-up':
@@ -132,19 +138,19 @@ function workInProgress(node: RecoveringNode, report: ClusterReport): readonly s
   const { nodeId, stage } = node;
   const { nodes } = report;
   const acting = actingFor(report, nodeId);
-  const inItsPlace = acting === '' ? [] : [`${acting} in place of ${nodeId}: no request fails for it`];
+  const inItsPlace = acting === '' ? [] : [`${acting} in place of ${nodeId}, so no request fails`];
   switch (stage) {
     case 'refilling':
-      return [`${feedersOf(nodes, nodeId)} ${nodeId} what it lacks: ${describeProgress(progressEvent(node))}`];
+      return [`${feedersOf(nodes, nodeId)} ${nodeId} its missing data: ${describeProgress(progressEvent(node))}`];
     case 'learning':
     case 'catching-up':
-      return [`${leaderOf(nodes)} sends ${nodeId} what it lacks: ${describeProgress(progressEvent(node))}`];
+      return [`${leaderOf(nodes)} sends ${nodeId} its missing entries: ${describeProgress(progressEvent(node))}`];
     case 'handing-back':
-      return [`${acting} in place of ${nodeId}, until it has taken over`];
+      return [`${acting} in place of ${nodeId}, until the handover`];
     case 'removed': {
       const { nodes: heirs } = successorsOf(report, nodeId);
       const get = heirs.length === 1 ? 'gets' : 'get';
-      const taken = `${heirs.join(', ')} ${get} the places of ${nodeId}, and then what belongs there`;
+      const taken = `${heirs.join(', ')} ${get} the shard positions of ${nodeId}, and then their data`;
       return heirs.length === 0 ? inItsPlace : [...inItsPlace, taken];
     }
     case 'down':
@@ -168,23 +174,26 @@ function whatToDo(
   if (stage === 'down' && row !== undefined) {
     const heirs = successorsOf(report, nodeId).nodes;
     const get = heirs.length === 1 ? 'gets' : 'get';
-    const byItself = `or nothing: ${heirs.join(', ')} ${get} its places when ${nodeId} has been away for --replace-after (10m if not set)`;
+    const byItself =
+      `or wait: ${heirs.join(', ')} ${get} its shard positions when ${nodeId} has been down for ` +
+      '--replace-after (default 10m)';
     return [
-      `start ${nodeId} on its machine, with the data folder that it had: ${startCommand(row, report)}`,
+      `start ${nodeId} on its machine, with its previous data directory: ${startCommand(row, report)}`,
       ...(canElect(report) ? [elsewhere(row)] : []),
       ...(total === 0 || heirs.length === 0 ? [] : [byItself]),
     ];
   }
   if ((row?.ecc?.refillPauseMs ?? 0) > 0) {
-    return [`start ${nodeId} again with a larger --max-memory, or delete values: what it should hold does not fit`];
+    return [`restart ${nodeId} with a larger --max-memory, or delete keys: its share of the data does not fit`];
   }
   if (stage === 'removed' && isAwaited(nodeId, report)) return [letInAgain(nodeId, report)];
   if (stage === 'removed') {
     const heirs = successorsOf(report, nodeId);
     if (heirs.nodes.length > 0 && heirs.withoutRoom === 0) return [];
     return [
-      `start a node of another name: it gets the places of ${nodeId} (dcache cluster add NAME, which says how to start it)`,
-      `or let a node of that name in again: dcache cluster recover ${nodeId}, and start it`,
+      `start a node with another id: it takes over the shards of ${nodeId} (dcache cluster add NAME, which ` +
+        'prints its start command)',
+      `or readmit a node with that id: dcache cluster recover ${nodeId}, and start it`,
     ];
   }
   return [];
@@ -193,8 +202,8 @@ function whatToDo(
 function elsewhere(node: NodeReport): string {
   const command = replaceCommand(node);
   return command === undefined
-    ? 'or another machine in its place: the same with --replace and its own addresses'
-    : `or another machine in its place${aboutHost(command)}: ${command}`;
+    ? 'or replace it with another machine: the same command with --replace and the new addresses'
+    : `or replace it with another machine${aboutHost(command)}: ${command}`;
 }
 
 /** Nobody leaves a group that is lost, so nobody else gets the place: somebody of that name has to be there before the loss can be declared. */
@@ -206,7 +215,10 @@ function isAwaited(nodeId: string, report: ClusterReport): boolean {
 
 function letInAgain(nodeId: string, report: ClusterReport): string {
   const start = joinCommand(nodeId, report);
-  return `let a node called ${nodeId} in again (dcache cluster add ${nodeId}), and start it on any machine, with a data folder that is empty${aboutHost(start)}: ${start}`;
+  return (
+    `readmit a node named ${nodeId} (dcache cluster add ${nodeId}), and start it on any machine with an ` +
+    `empty data directory${aboutHost(start)}: ${start}`
+  );
 }
 
 /** What has to be done before the loss of data can be declared that were to begin empty on that node, which is not there. */
@@ -217,17 +229,21 @@ export function toBeginEmpty(nodeId: string, report: ClusterReport, startCommand
 }
 
 const READ_JOURNALS =
-  'first stop the nodes that have lived on, and start them: their journals count only then, and with k of them a group goes back by a second instead of being lost';
+  'first restart the surviving nodes: only then are their journals used, and with k journals a group rolls ' +
+  'back by one second instead of being lost';
 
 function decisions(report: ClusterReport): readonly string[] {
   if (lostGroups(report).length > 0) {
     const hasJournals = report.nodes.some(({ ecc }) => ecc?.persistence?.persist === 'everysec');
     return [
       ...(hasJournals ? [READ_JOURNALS] : []),
-      'more memories are gone, or more of what is there is damaged, than the code can bear. See what is lost, and go on without it: dcache cluster recover --accept-data-loss',
+      'more shards are lost or corrupt than the erasure code tolerates. Review the loss, and continue without ' +
+        'the lost data: dcache cluster recover --accept-data-loss',
     ];
   }
-  return reportsLoss(report) ? ['data were given up. Take note of it: dcache cluster recover --acknowledge-loss'] : [];
+  return reportsLoss(report)
+    ? ['data was discarded. Acknowledge the loss: dcache cluster recover --acknowledge-loss']
+    : [];
 }
 
 /** How near to the edge the worst group is. */
@@ -243,7 +259,8 @@ function thinnestGroup({ nodes }: ClusterReport, { k, groups }: MapReport): read
   const worst = counts.toSorted((a, b) => a.inSync - b.inSync)[0];
   if (worst === undefined || worst.inSync === worst.size) return [];
   return [
-    `group ${worst.id} is worst off: ${worst.inSync} of its ${worst.size} nodes are up and in sync, ${k} it needs`,
+    `group ${worst.id} has the least redundancy: ${worst.inSync} of its ${worst.size} nodes are up and in ` +
+      `sync, and ${k} are required`,
   ];
 }
 
@@ -258,11 +275,11 @@ function actingFor({ nodes, map, up, needed }: ClusterReport, nodeId: string): s
   );
   const [first, second] = led;
   if (first === undefined) return '';
-  if (second === undefined) return `${first.primary} leads partition ${first.position} of group ${first.id}`;
+  if (second === undefined) return `${first.primary} is primary of partition ${first.position} of group ${first.id}`;
   const leaders = [...new Set(led.map(({ primary }) => primary))].sort();
   const [last] = leaders.slice(-1);
   const names = leaders.length === 1 ? last : `${leaders.slice(0, -1).join(', ')} and ${last}`;
-  return `${names} ${leaders.length === 1 ? 'leads' : 'lead'} ${led.length} partitions`;
+  return `${names} ${leaders.length === 1 ? 'is primary of' : 'are primaries of'} ${led.length} partitions`;
 }
 
 function feedersOf(nodes: readonly NodeReport[], nodeId: string): string {
@@ -274,5 +291,5 @@ function feedersOf(nodes: readonly NodeReport[], nodeId: string): string {
 
 function leaderOf(nodes: readonly NodeReport[]): string {
   const leader = nodes.find(({ role }) => role === 'leader');
-  return leader === undefined ? 'the leader, once one is elected,' : `${leader.nodeId}, which leads,`;
+  return leader === undefined ? 'the leader, once one is elected,' : `${leader.nodeId}, the leader,`;
 }

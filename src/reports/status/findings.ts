@@ -46,7 +46,13 @@ export function findingsOf(
   return [
     ...(isWhole
       ? []
-      : [{ severity: 'problem', text: `${missing.join('; ') || 'Somebody has to decide'}.`, toDo } as const]),
+      : [
+          {
+            severity: 'problem',
+            text: `${missing.join('; ') || 'An operator must decide how to continue'}.`,
+            toDo,
+          } as const,
+        ]),
     ...diskProblems(report).map((lack): Finding => ({ severity: 'hint', text: `${lack}.`, toDo: [MORE_DISK] })),
     ...[undoneSentence(report) ?? []]
       .flat()
@@ -62,12 +68,12 @@ function slowNodes(nodes: readonly NodeLoad[], isWhole: boolean): readonly Findi
   const up = nodes.filter((node) => node.up);
   return up.flatMap((node) => {
     const others = up.filter((other) => other !== node);
-    const late = outstanding(node, others, leastLateMs, 'was late by');
-    const waits = outstanding(node, others, ({ leastAnswerMs }) => leastAnswerMs, 'has answered other nodes after');
+    const late = outstanding(node, others, leastLateMs, 'had an event-loop lag of');
+    const waits = outstanding(node, others, ({ leastAnswerMs }) => leastAnswerMs, 'had a peer round-trip time of');
     if (late === undefined && waits === undefined) return [];
     const text = `${node.nodeId} has been slow for a minute: it ${late ?? waits}.`;
-    const look = 'see on its machine what else takes processor time or memory, and how its network is: top';
-    const restart = `or let it begin anew, while the others serve: dcache cluster restart ${node.nodeId}`;
+    const look = 'check its machine for other users of CPU time or memory, and check its network: top';
+    const restart = `or restart it while the other nodes serve: dcache cluster restart ${node.nodeId}`;
     return [{ severity: 'hint', text, toDo: isWhole ? [look, restart] : [look] }];
   });
 }
@@ -89,15 +95,17 @@ function outstanding(
   const usual = others.map(of).sort((a, b) => a - b)[Math.floor(others.length / 2)] ?? 0;
   const ms = of(node);
   if (ms < SLOW_MS || ms < SLOWER_THAN_OTHERS * usual) return undefined;
-  return `${what} ${Math.round(ms)} ms or more all the time, the others ${Math.round(usual)} ms`;
+  return `${what} at least ${Math.round(ms)} ms throughout, the other nodes ${Math.round(usual)} ms`;
 }
 
 function fullNodes(nodes: readonly NodeLoad[]): readonly Finding[] {
   const full = nodes.filter(({ up, capBytes, freeBytes }) => up && capBytes > 0 && freeBytes < LEAST_FREE * capBytes);
   if (full.length === 0) return [];
   const names = full.map(({ nodeId }) => nodeId).join(', ');
-  const text = `${names} ${full.length === 1 ? 'has' : 'have'} less than 5% of --max-memory left: values are evicted, or writes refused.`;
-  const toDo = ['start nodes with more --max-memory, or add one: dcache cluster add NAME'];
+  const text =
+    `${names} ${full.length === 1 ? 'has' : 'have'} less than 5% of --max-memory left: keys are evicted, or ` +
+    'writes are rejected.';
+  const toDo = ['restart nodes with a larger --max-memory, or add a node: dcache cluster add NAME'];
   return [{ severity: 'hint', text, toDo }];
 }
 
@@ -108,7 +116,9 @@ function hotKeys(
     .filter(({ share, perSecond }) => share >= HOT_SHARE && perSecond >= HOT_PER_SECOND)
     .map(({ key, share, perSecond }) => ({
       severity: 'hint',
-      text: `The key ${key} gets ${Math.round(100 * share)}% of the requests, ${Math.round(perSecond)} a second. One node answers them all.`,
-      toDo: ['keep its value in the program for a moment, or spread it over several keys'],
+      text:
+        `The hot key ${key} receives ${Math.round(100 * share)}% of the requests, ${Math.round(perSecond)} ` +
+        'ops/s. One node serves all of them.',
+      toDo: ['cache its value briefly in the application, or spread it over several keys'],
     }));
 }

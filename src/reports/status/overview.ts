@@ -19,9 +19,9 @@ import { type ClusterEvent, eventsTogether } from '../activity/cluster-events.js
 import { type Connected, type ConnectedClients, countClients } from '../activity/connected-clients.js';
 import type { ClusterReport, NodeReport } from '../cluster-report.js';
 import { totalResidentBytes } from '../resident.js';
-import { serviceStateOf } from './cluster-state.js';
 import { findingsOf, type Finding } from './findings.js';
 import { partOf } from './node-places.js';
+import { healthOf, isServing, type HealthState } from './health.js';
 import { recoveryLines, summary, waitingPlaces } from './sentences.js';
 
 export interface Overview {
@@ -29,6 +29,7 @@ export interface Overview {
   readonly atMs: number;
   readonly mode: string;
   readonly serves: boolean;
+  readonly health: HealthState;
   readonly summary: string;
   /** What is wrong, the worst first, and what to type. */
   readonly findings: readonly Finding[];
@@ -159,7 +160,8 @@ export function overviewOf(
   return {
     atMs,
     mode: report.mode,
-    serves: servesOf(report),
+    serves: isServing(report),
+    health: healthOf(report),
     summary: whole(summary(report)),
     findings: findingsOf(report, recoveryState(report, new Map()), nodes, busy).map((finding) => ({
       ...finding,
@@ -207,11 +209,6 @@ function clientsOf(activity: readonly NodeActivity[]): readonly ClientOverview[]
     ...client,
     nodes: activity.filter(({ clients }) => clients.some((one) => isSame(one, client))).map(({ nodeId }) => nodeId),
   }));
-}
-
-function servesOf(report: ClusterReport): boolean {
-  if (report.map !== undefined) return serviceStateOf(report, report.map).type === 'serving';
-  return report.up >= report.needed && report.nodes.some(({ role }) => role === 'leader');
 }
 
 function nodeOverview(

@@ -35,15 +35,22 @@ export function describeEvent(event: RecoveryEvent): string {
     case 'progress':
       return `${event.node}: ${MOVING.includes(event.stage) ? `${event.percent}%, ` : ''}${describeProgress(event)}`;
     case 'start-it-now':
-      return `${event.node} is down and will not restart by itself. On its machine, run:\n    ${event.command}\n  or start another machine in its place: the same with --replace and its own addresses`;
+      return (
+        `${event.node} is down and will not restart by itself. On its machine, run:\n    ${event.command}\n  or ` +
+        'replace it with another machine: the same command with --replace and the new addresses'
+      );
     case 're-admitted':
       return `${event.node}: may join again; start it${aboutHost(event.command)}: ${event.command}`;
     case 'back':
-      return `${event.node}: is back, after ${(event.elapsedMs / 1000).toFixed(1)} s`;
+      return `${event.node}: back in sync after ${(event.elapsedMs / 1000).toFixed(1)} s`;
     case 'lost':
-      return `data of ${event.groups.length === 1 ? 'group' : 'groups'} ${event.groups.join(', ')} is lost: more nodes failed than the code allows. To go on without it: dcache cluster recover --accept-data-loss`;
+      return (
+        `data of ${event.groups.length === 1 ? 'group' : 'groups'} ${event.groups.join(', ')} is lost: more ` +
+        'nodes failed than the erasure code tolerates. To continue without it: dcache cluster recover ' +
+        '--accept-data-loss'
+      );
     case 'unreachable':
-      return 'no node answers';
+      return 'no node is reachable';
     default:
       return assertNever(event, 'recovery event');
   }
@@ -56,28 +63,28 @@ export function describeProgress(event: ProgressEvent): string {
   const groups = `${done} of ${total} groups in sync`;
   switch (stage) {
     case 'starting':
-      return `does not serve yet: ${reason}`;
+      return `not serving yet: ${reason}`;
     case 'short-of-nodes':
-      return 'is up, and waits until enough others are';
+      return 'is up, and waiting for more nodes';
     case 'waiting':
       return `is up, ${groups}`;
     case 'refilling':
       return bytes === undefined || bytes.totalBytes === 0
-        ? `refills, ${groups}`
-        : `refills, ${describeResync(bytes)}, ${groups}`;
+        ? `resyncing, ${groups}`
+        : `resyncing, ${describeResync(bytes)}, ${groups}`;
     case 'handing-back':
-      return 'has everything, and takes over what it leads';
+      return 'in sync, and becoming primary again';
     case 'learning':
-      return `learns, ${source}; it votes when it has caught up`;
+      return `learner, ${source}; it votes when it has caught up`;
     case 'catching-up':
-      return `catches up, ${source}`;
+      return `catching up, ${source}`;
     default:
       return STANDSTILL[stage];
   }
 }
 
 const STANDSTILL: Readonly<Record<Extract<RecoveryStage, 'back' | 'down' | 'removed'>, string>> = {
-  back: 'has everything',
-  down: 'does not answer',
-  removed: 'was taken out of the cluster, and nobody has its places',
+  back: 'in sync',
+  down: 'unreachable',
+  removed: 'was removed from the cluster, and its shard positions are vacant',
 };

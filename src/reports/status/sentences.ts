@@ -6,12 +6,17 @@ import { describeService } from '../../cluster/service-state.js';
 import { recoveryProgress, type NodeRecovery } from '../../recovery/recovery-progress.js';
 import type { ClusterReport, NodeReport, PersistenceReport } from '../cluster-report.js';
 import { stateOf } from './cluster-state.js';
+import { healthOf } from './health.js';
 import { successorsOf } from './node-places.js';
 
 /** "serving; 1 more node may fail" */
 export function summary(report: ClusterReport): string {
+  return `${healthOf(report)}: ${describeCluster(report)}`;
+}
+
+function describeCluster(report: ClusterReport): string {
   const { nodes, up, needed, clusterId, mode } = report;
-  const cluster = clusterId === '' ? 'cluster not founded yet' : `cluster ${clusterId.slice(0, 8)}, ${mode} mode`;
+  const cluster = clusterId === '' ? 'cluster not bootstrapped yet' : `cluster ${clusterId.slice(0, 8)}, ${mode} mode`;
   if (report.map !== undefined) return `${cluster}${eccSentence(report, report.map)}`;
   const spare = up - needed;
   const leader = nodes.find((node) => node.role === 'leader');
@@ -27,7 +32,7 @@ export function obstacles(report: ClusterReport): readonly string[] {
   const told = summary(report);
   return report.nodes
     .filter(({ up, notServing }) => up && notServing !== '' && !told.includes(notServing))
-    .map(({ nodeId, notServing }) => `${nodeId} does not serve: ${notServing}`);
+    .map(({ nodeId, notServing }) => `${nodeId} is not serving: ${notServing}`);
 }
 
 /** ", RS(3,2): serving; 2 more nodes may fail, or 1 whole zone" */
@@ -44,20 +49,23 @@ function eccSentence(report: ClusterReport, map: MapReport): string {
 export function recoveryLines(nodes: readonly NodeReport[]): readonly string[] {
   const paused = nodes.filter(({ ecc }) => (ecc?.refillPauseMs ?? 0) > 0);
   const cannot = paused.map(({ nodeId, ecc }) => {
-    const again = `it tries again in ${presentTime(ecc?.refillPauseMs ?? 0)}`;
-    return `${nodeId} cannot hold its part under its --max-memory: start it with more, or delete values; ${again}`;
+    const again = `the resync is retried in ${presentTime(ecc?.refillPauseMs ?? 0)}`;
+    return (
+      `${nodeId} cannot fit its share of the data under its --max-memory: restart it with a higher limit, or ` +
+      `delete keys; ${again}`
+    );
   });
   const refilling = recoveryProgress(nodes).map((progress) => {
     const { nodeId, doneBytes, totalBytes } = progress;
     const percent = totalBytes === 0 ? 100 : Math.floor((100 * doneBytes) / totalBytes);
-    return `${nodeId} refills: ${percent}%, ${describeResync(progress)}`;
+    return `${nodeId} is resyncing: ${percent}%, ${describeResync(progress)}`;
   });
   return [...refilling, ...cannot];
 }
 
 /** Why a node does not serve yet. */
-export const READS_VALUES = 'the node reads its values from its disk';
-export const MORE_DISK = 'give its data folder more room, or write nothing: dcache cluster persist off';
+export const READS_VALUES = 'the node is loading its values from disk';
+export const MORE_DISK = 'free disk space for its data directory, or disable persistence: dcache cluster persist off';
 
 /** "n2 needs 8.0 GiB for its values, and its disk has 1.2 GiB free"; undefined where there is room. */
 export function lackOfDisk(nodeId: string, report: PersistenceReport | undefined): string | undefined {
@@ -71,14 +79,16 @@ export function diskProblems({ nodes }: ClusterReport): readonly string[] {
   return nodes.flatMap(({ nodeId, ecc }) => {
     const { failure = '', persist } = ecc?.persistence ?? {};
     if (failure === '') return lackOfDisk(nodeId, ecc?.persistence) ?? [];
-    const follows = persist === 'always' ? 'it acknowledges only what is there' : 'it goes on from memory';
+    const follows =
+      persist === 'always' ? 'it acknowledges only writes that reach the disk' : 'it continues from memory';
     return `${nodeId} cannot write its values to its disk (${failure}): ${follows}`;
   });
 }
 
 export const UNDONE =
-  'more than m nodes were killed at once, or restored from snapshots of different moments: the last writes before that may be undone';
-export const TAKE_NOTE = 'take note of it: dcache cluster recover --acknowledge-loss';
+  'more than m nodes were killed at the same time, or restored from snapshots of different moments: the ' +
+  'last writes before that may have been rolled back';
+export const TAKE_NOTE = 'acknowledge the loss: dcache cluster recover --acknowledge-loss';
 
 /** Of groups that have gone back to their disks, until somebody has taken note; undefined: none has. */
 export function undoneSentence({ map }: ClusterReport): string | undefined {
@@ -93,9 +103,11 @@ export function waitingPlaces(report: ClusterReport): readonly string[] {
     const { withoutRoom } = successorsOf(report, nodeId);
     if (withoutRoom === 0) return [];
     const [places, wait, them] =
-      withoutRoom === 1 ? ['a place', 'waits', 'it'] : [`${withoutRoom} places`, 'wait', 'them'];
-    const when = down.includes(nodeId) ? `if ${nodeId} stays away, ` : '';
-    return [`${when}${places} of ${nodeId} ${wait}: no other node has room for ${them} under its --max-memory`];
+      withoutRoom === 1
+        ? ['a shard position', 'is unassigned', 'it']
+        : [`${withoutRoom} shard positions`, 'are unassigned', 'them'];
+    const when = down.includes(nodeId) ? `if ${nodeId} stays down, ` : '';
+    return [`${when}${places} of ${nodeId} ${wait}: no other node has free memory for ${them} under its --max-memory`];
   });
 }
 
@@ -109,7 +121,7 @@ export function describeResync({
 }: Omit<NodeRecovery, 'nodeId'>): string {
   const kept = keptBytes === 0 ? '' : ` (${presentBytes(keptBytes)} of it kept)`;
   const left = leftMs === undefined ? '' : `, ${presentTime(leftMs)} left`;
-  return `${presentBytes(doneBytes)} of ${presentBytes(totalBytes)}${kept}, ${presentBytes(bytesPerSecond)} a second${left}`;
+  return `${presentBytes(doneBytes)} of ${presentBytes(totalBytes)}${kept}, ${presentBytes(bytesPerSecond)}/s${left}`;
 }
 
 /** Nothing where no values are compressed. */
@@ -126,7 +138,7 @@ export function savingSentence({ nodes }: ClusterReport): string {
 export function versionSentence({ clusterVersion, heldBackBy }: ClusterReport): string {
   if (heldBackBy.length === 0) return '';
   const [who, runs] = [heldBackBy.join(', '), heldBackBy.length === 1 ? 'runs' : 'run'];
-  return `cluster version ${clusterVersion}: goes on to the next when ${who} ${runs} a release that knows it`;
+  return `cluster version ${clusterVersion}: it is raised when ${who} ${runs} a release that supports the next one`;
 }
 
 /** "memory limit: 512 MiB at n1, n2; none at n3". Empty if no node has one. */

@@ -36,7 +36,7 @@ export function joinCommand(
   // What is in a configuration file may be for that node alone.
   const model = nodes.find((node) => node.startCommand !== '' && !node.startCommand.includes(' --config '));
   if (model !== undefined && (isDefault || !isOfDefaultLayout(model))) return likeCommand(model, nodeId, nodes);
-  const others = '... (--peers, --k and --m as of the others, its own addresses)';
+  const others = '... (--peers, --k and --m as on the other nodes, and its own addresses)';
   return isDefault ? commandLine(nodeId, flagsOf(nodes), program) : commandLine(nodeId, others, ANYWHERE.program);
 }
 
@@ -50,7 +50,7 @@ export function replaceCommand(node: NodeReport): string | undefined {
 function likeCommand(model: NodeReport, nodeId: string, nodes: readonly NodeReport[]): string {
   return elsewhere(model)
     .replace(/ --id \S+/, () => ` --id ${nodeId}`)
-    .replace(/ --nodes \d+/, () => ` --nodes ${shardCountsOf(nodes)}`)
+    .replace(/ --nodes \d+/, () => ` --nodes ${defaultNodeCount(nodes)}`)
     .replace(new RegExp(`/${model.nodeId}(?=-key\\.|[^\\w-]|$)`, 'g'), () => `/${nodeId}`);
 }
 
@@ -81,11 +81,11 @@ function flagsOf(nodes: readonly NodeReport[]): string {
   const known = nodes.find(({ up }) => up) ?? nodes[0];
   const ecc = known?.ecc;
   const code = ecc === undefined ? '' : ` --k ${ecc.k} --m ${ecc.m}`;
-  return `--mode ${known?.mode} --nodes ${shardCountsOf(nodes)}${code}`;
+  return `--mode ${known?.mode} --nodes ${defaultNodeCount(nodes)}${code}`;
 }
 
 /** Enough to find one that is there: the first ones may have been removed. */
-function shardCountsOf(nodes: readonly NodeReport[]): number {
+function defaultNodeCount(nodes: readonly NodeReport[]): number {
   const { ecc } = nodes.find(({ up }) => up) ?? nodes[0] ?? {};
   const places = nodes.map(({ nodeId }) => nodeNumberOf(nodeId) ?? 0);
   return Math.max(ecc === undefined ? 1 : ecc.k + ecc.m, ...places);

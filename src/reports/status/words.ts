@@ -1,50 +1,57 @@
 /** What the words mean by which a cluster is shown. The page says it where they stand; `dcache top` has the same words. Pure. */
 
 export const WORDS = {
-  node: 'A process of dcache. Its name is the one that it was started with.',
-  role: 'One node leads: it decides who is a member, and in raft mode it takes all writes. The others follow. A learner is catching up.',
-  leads: 'For how many partitions the node takes all requests. The cluster has k for each group.',
-  holds: 'In how many groups the node has its part, data or parity, and is in sync.',
-  'reads/s': 'Requests a second that clients have sent to this node, whichever node has answered them.',
-  'writes/s': 'The same for what changes something.',
-  p50: 'Half of the requests were answered within this time.',
-  p99: '99 of 100 requests were answered within this time; one took longer.',
-  'late by': 'How long a request had to wait, at most, until the node had time for it. Above 50 ms clients feel it.',
-  'answers in': 'How long the node takes to answer another one: its network and what it has to do.',
-  hits: 'Of the gets, how many have found a value.',
-  keys: 'In ecc mode those that the node leads, so that the sum is all keys. In raft mode every node has all.',
-  memory: 'What the node holds for data, and of how much if --max-memory says so.',
+  node: 'A dcache process, named by its node id.',
+  role: 'The Raft role. The leader manages membership, and in raft mode it accepts all writes. A learner is catching up.',
+  primaries: 'The number of partitions for which the node is primary. Each group has k partitions.',
+  groups: 'The number of groups in which the node holds data or parity shards and is in sync.',
+  'reads/s': 'Reads per second that clients sent to this node, whichever node served them.',
+  'writes/s': 'Writes per second that clients sent to this node, whichever node served them.',
+  p50: 'Median latency.',
+  p99: 'The 99th percentile of latency.',
+  'loop lag':
+    'The maximum event-loop lag: how long a request waited before the node could process it. Clients notice ' +
+    'more than 50 ms.',
+  'peer RTT': 'The round-trip time from another node to this one, including network and queueing.',
+  hits: 'The share of gets that found a value.',
+  keys:
+    'In ecc mode, the keys for which the node is primary, so the column adds up to all keys. In raft mode ' +
+    'every node has all keys.',
+  memory: 'The memory that the node uses for data, and its --max-memory limit if it has one.',
   resident:
     'The memory of the whole process as the operating system counts it: the data, the runtime and buffers. Size machines by this figure. Nodes of earlier releases do not report it.',
-  room: 'How much of --max-memory writes may still take. Some is held back for deletes and for nodes that come back.',
-  release: 'Of the program. Releases may differ while a cluster is upgraded.',
-  'up for': 'Since the process was started.',
-  live: 'Values that are current.',
-  dead: 'Values that were deleted, replaced or have ended. Their memory is used again.',
-  index: 'Where each key is.',
-  parity: 'From it the values of nodes that fail are computed.',
-  tail: 'The newest values of other nodes, copied until parity covers them.',
-  other: 'Tables, memory that is kept ready, and values that are rebuilt for a node that is away.',
-  unused: 'Room in segments that are being written.',
-  table: 'What there is to know of each segment.',
+  free:
+    'The share of --max-memory that writes may still use. Some memory is reserved for deletes and for ' +
+    'returning nodes.',
+  release: 'The dcache release. Releases differ during a rolling upgrade.',
+  uptime: 'The time since the process started.',
+  live: 'Current values.',
+  dead: 'Deleted, overwritten or expired values, whose memory will be reclaimed.',
+  index: 'The hash index from keys to records.',
+  parity: 'Parity shards, from which the data of failed nodes is rebuilt.',
+  tail: "Replicas of other nodes' newest writes, kept until parity covers them.",
+  other: 'Tables, pooled memory, and values that were rebuilt for a node that is down.',
+  unused: 'Free space in open segments.',
+  table: 'Segment metadata.',
   lingering: 'Old values that a snapshot still needs.',
-  idle: 'Memory that is kept ready.',
+  idle: 'Pooled memory that is ready for reuse.',
   group:
-    'The keys are spread over groups. Of each group some nodes hold the data, and others parity, by which the data of nodes that fail are computed.',
-  'requests a second': 'About, over the last 20 seconds.',
-  'of all requests': 'One node answers all requests for a key, so a large share is work for that one alone.',
-  took: 'From when the node had the whole request until its answer was ready. What takes 10 ms or longer is listed.',
-  'came to': 'The node that the client has asked, whichever node has answered.',
-  ended: 'OK, or the code of the error.',
-  lives: 'How long it is until the key ends by itself.',
-  by: 'What the client speaks: gRPC, as the library does, Redis, or Redis Cluster.',
-  'Time to answer':
-    'From when a node had the whole request until its answer was ready. The way to the client is not in it.',
-  'How late each node was':
-    'How long a request had to wait, at most, until the node had time for it. Above 50 ms clients feel it.',
-  'Hit rate': 'Of the gets, how many have found a value.',
-  'Evictions and failures a second':
-    'Evicted are values that --max-memory has no room for. Failures are requests that the cluster could not carry out; those that ask for what cannot be are not counted.',
+    'The keys are spread over groups. In each group, k nodes hold data shards and m nodes hold parity ' +
+    'shards, from which the data of failed nodes is rebuilt.',
+  'ops/s': 'An estimate over the last 20 seconds.',
+  share: "The key's share of all requests. One node serves all requests for a key, so a hot key loads that node alone.",
+  duration: 'The time from receiving the complete request to having its reply. Requests of 10 ms or longer are listed.',
+  'entry node': 'The node that received the request, whichever node served it.',
+  result: 'OK, or the error code.',
+  TTL: 'The time until the key expires.',
+  protocol: "The client's protocol: gRPC (the Node.js client), Redis, or Redis Cluster.",
+  Latency: 'The time from receiving a complete request to having its reply. It excludes the network to the client.',
+  'Event-loop lag':
+    'The maximum time that a request waited before the node could process it. Clients notice more than 50 ms.',
+  'Hit rate': 'The share of gets that found a value.',
+  'Evictions and errors per second':
+    'Keys are evicted when --max-memory is reached. Errors are requests that the cluster failed to serve; ' +
+    'invalid requests are not counted.',
 } as const;
 
 export type Word = keyof typeof WORDS;

@@ -23,7 +23,7 @@ export const changeHash = {
     const { key, change } = request;
     checkKey(key);
     if (change.type === 'edit' || change.type === 'rename')
-      throw invalid(`a change of the kind ${change.type} is not for clients`);
+      throw invalid(`a change of the kind ${change.type} is internal, and not available to clients`);
     if (change.type === 'increment' && !isInt64(change.delta)) throw invalid('the increment must fit 64 bits');
     if (change.type === 'add' && parseDecimal(change.delta) === undefined) {
       throw invalid(`the number to add is "${change.delta.slice(0, 40)}"; it must be a decimal number, like 0.5 or -2`);
@@ -31,7 +31,7 @@ export const changeHash = {
     const bytes = requestBytes(request);
     if (bytes <= LIMITS.maxTransactionBytes) return;
     const told = `the change of a hash has ${bytes} bytes, at most ${LIMITS.maxTransactionBytes} are allowed`;
-    throw new DcacheError('VALUE_TOO_LARGE', `${told}; nothing is done`);
+    throw new DcacheError('VALUE_TOO_LARGE', `${told}; nothing was changed`);
   },
   isOfVersion2: () => true,
   writtenBytes: ({ change }) =>

@@ -35,10 +35,10 @@ export const get = {
   check({ key, range, hash }) {
     checkKey(key);
     if (hash?.type === 'page') {
-      checkWhole('the place where a page begins', hash.from, 0, SCAN_END);
+      checkWhole('the start position of a page', hash.from, 0, SCAN_END);
       checkWhole('the page limit', hash.limit, 1, LIMITS.maxScanPage);
     }
-    if (hash?.type === 'some') checkWhole('the place of fields', hash.at, 0, SCAN_END - 1);
+    if (hash?.type === 'some') checkWhole('the position of fields', hash.at, 0, SCAN_END - 1);
     if (range === undefined) return;
     checkWhole('the first byte of the range', range.first, -MOST_PLACES, MOST_PLACES);
     checkWhole('the last byte of the range', range.last, -MOST_PLACES, MOST_PLACES);
@@ -61,8 +61,8 @@ export const get = {
     const wanted = hash && (hash.of ?? 'hash');
     if (hash?.type !== 'any' && collection !== wanted) return wrongType(collection);
     if ((hash?.type === 'all' || hash?.type === 'any') && entry.valueBytes > LIMITS.maxValueBytes) {
-      const told = `the collection has ${entry.valueBytes} bytes, at most ${LIMITS.maxValueBytes} are read at once`;
-      return rejected('VALUE_TOO_LARGE', `${told}: ask for a part at a time, as HSCAN and LRANGE do`);
+      const told = `the collection has ${entry.valueBytes} bytes, and at most ${LIMITS.maxValueBytes} can be read in one request`;
+      return rejected('VALUE_TOO_LARGE', `${told}: read it in parts, with HSCAN or LRANGE`);
     }
     keys.onHit();
     if (hash?.type === 'any') return { type: 'get', value: encodeAny(collection, entry.value()), version };
@@ -142,10 +142,7 @@ function answerAbout(stored: StoredHash, question: Exclude<FieldQuery, { type: '
     return value;
   });
   if (bytes <= LIMITS.maxValueBytes) return { type: 'get', value: encodeValues(values), version };
-  return rejected(
-    'VALUE_TOO_LARGE',
-    `the fields have more than ${LIMITS.maxValueBytes} bytes: ask for fewer at a time`,
-  );
+  return rejected('VALUE_TOO_LARGE', `the fields exceed ${LIMITS.maxValueBytes} bytes: request fewer at a time`);
 }
 
 /** Where a part of a value of `valueBytes` begins and ends, the end excluded. */

@@ -85,6 +85,6 @@ export function added(before: Uint8Array | undefined, delta: string): string | R
   if (current === undefined) return rejected('INVALID_ARGUMENT', NO_DECIMAL);
   const sum = formatDecimal(current + (parseDecimal(delta) ?? 0n));
   // What could not be added to again.
-  if (parseDecimal(sum) === undefined) return rejected('INVALID_ARGUMENT', 'the sum is larger than numbers may be');
+  if (parseDecimal(sum) === undefined) return rejected('INVALID_ARGUMENT', 'the sum is too large');
   return sum;
 }

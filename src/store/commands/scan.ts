@@ -12,7 +12,7 @@ export const scan = {
     if (prefix.length > LIMITS.maxKeyBytes)
       throw invalid(`the prefix is longer than a key can be (${LIMITS.maxKeyBytes} bytes)`);
     if (cursor.length > LIMITS.maxCursorBytes)
-      throw invalid(`the cursor has ${cursor.length} bytes, none has more than ${LIMITS.maxCursorBytes}`);
+      throw invalid(`the cursor has ${cursor.length} bytes, at most ${LIMITS.maxCursorBytes} are allowed`);
     checkWhole('the page limit', limit, 1, LIMITS.maxScanPage);
   },
   isOfVersion2: () => false,

@@ -35,14 +35,14 @@ export const transaction = {
       throw invalid(`the transaction has ${parts} parts; it must have 1 to ${LIMITS.maxTransactionRequests}`);
     for (const { key, version, expiresAtMs } of unchanged) {
       checkKey(key);
-      checkWhole('the version that a key was seen with', version, 0, Number.MAX_SAFE_INTEGER);
-      checkWhole('the end that a key was seen with', expiresAtMs ?? 0, 0, Number.MAX_SAFE_INTEGER);
+      checkWhole('the watched version of a key', version, 0, Number.MAX_SAFE_INTEGER);
+      checkWhole('the watched expiry time of a key', expiresAtMs ?? 0, 0, Number.MAX_SAFE_INTEGER);
     }
     for (const part of requests) keyCommandOf(part).check(part);
     const bytes = requestBytes(request);
     if (bytes <= LIMITS.maxTransactionBytes) return;
     const told = `the transaction has ${bytes} bytes, at most ${LIMITS.maxTransactionBytes} are allowed`;
-    throw new DcacheError('VALUE_TOO_LARGE', `${told}; nothing is done`);
+    throw new DcacheError('VALUE_TOO_LARGE', `${told}; nothing was changed`);
   },
   isOfVersion2: () => true,
   /** Refused as a whole, or carried out to its end. */
@@ -55,11 +55,11 @@ export const transaction = {
     const refusal = transactionRefusal(requests, bytesOf);
     if (refusal !== undefined) return refusal;
     const answered = requests.reduce((sum, request) => sum + fieldsAnswered(keys, request), 0);
-    if (answered > LIMITS.maxTransactionBytes) return tooMuch(`answer ${answered} bytes`);
+    if (answered > LIMITS.maxTransactionBytes) return tooMuch(`return ${answered} bytes`);
     const { bytes, growth } = costOfRuns(keys.segments, requests);
     if (bytes > LIMITS.maxHashChangeBytes) {
-      const told = `the transaction may write ${bytes} bytes of buckets of hashes, at most ${LIMITS.maxHashChangeBytes} are allowed`;
-      return rejected('VALUE_TOO_LARGE', `${told}; nothing is done`);
+      const told = `the transaction may write ${bytes} bytes of hash buckets, at most ${LIMITS.maxHashChangeBytes} are allowed`;
+      return rejected('VALUE_TOO_LARGE', `${told}; nothing was changed`);
     }
     // Before the look at what was seen: what has to go to make room may be among it.
     const { cap, room } = keys.segments;
@@ -166,12 +166,12 @@ export function transactionRefusal(
   }
   const most = LIMITS.maxTransactionBytes;
   if (written <= most && answered <= most) return undefined;
-  return tooMuch(written > most ? `write ${written} bytes` : `answer ${answered} bytes`);
+  return tooMuch(written > most ? `write ${written} bytes` : `return ${answered} bytes`);
 }
 
 function tooMuch(what: string): Rejection {
   const most = LIMITS.maxTransactionBytes;
-  return rejected('VALUE_TOO_LARGE', `the transaction may ${what}, at most ${most} are allowed; nothing is done`);
+  return rejected('VALUE_TOO_LARGE', `the transaction may ${what}, at most ${most} are allowed; nothing was changed`);
 }
 
 /** What a request is told of fields of a hash, as they are before all of them. */

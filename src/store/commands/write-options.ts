@@ -17,8 +17,9 @@ export interface Present {
 const KIND = { forever: 0, keep: 1, ttl: 2, until: 3 } as const;
 
 export function checkLifetime(lifetime: Lifetime): void {
-  if (lifetime.type === 'ttl') checkWhole('the time to live in ms', lifetime.ttlMs, 1, LIMITS.maxTtlMs);
-  if (lifetime.type === 'until') checkWhole('the end in ms since 1970', lifetime.atMs, 0, Number.MAX_SAFE_INTEGER);
+  if (lifetime.type === 'ttl') checkWhole('the TTL in ms', lifetime.ttlMs, 1, LIMITS.maxTtlMs);
+  if (lifetime.type === 'until')
+    checkWhole('the expiry time in ms since 1970', lifetime.atMs, 0, Number.MAX_SAFE_INTEGER);
 }
 
 /** The log time at which a key that is written at `now` expires; Infinity: never. */

@@ -286,7 +286,7 @@ export class HashStore {
     const plan = this.plan(key, before, draft);
     const { bytes, largestBytes } = plan;
     if (bytes > LIMITS.maxHashChangeBytes) {
-      throw tooLarge('the change is about too large a part of the hash: name fewer fields at a time');
+      throw tooLarge('the change touches too much of the hash: change fewer fields at a time');
     }
     room.admitGrowth(growthOf(key, before, draft), nowMs);
     room.makeSpaceForAll(bytes, largestBytes);
@@ -459,5 +459,5 @@ function growthOf(key: Uint8Array, before: StoredHash | undefined, draft: HashDr
 }
 
 function tooLarge(message: string): DcacheError {
-  return new DcacheError('VALUE_TOO_LARGE', `${message}; nothing is done`);
+  return new DcacheError('VALUE_TOO_LARGE', `${message}; nothing was changed`);
 }

@@ -56,5 +56,5 @@ export function loggedKeyAndValueBytes(write: Exclude<LoggedWrite, WriteRequest>
 export const UPLOAD_GONE: Rejection = {
   type: 'rejected',
   code: 'OVERLOADED',
-  message: 'the value was dropped on its way, by a flush or because the leader changed; nothing is done, send it again',
+  message: 'the upload was discarded by a flush or a leader change; nothing was changed, send the value again',
 };

@@ -122,7 +122,7 @@ export class OverlayKey implements ValueKeys {
     const most = LIMITS.maxTransactionBytes;
     if (this.valueBytes <= most) return;
     const told = `the value of ${Buffer.from(nameOf(this.seen.key)).toString().slice(0, 200)} has ${this.valueBytes} bytes`;
-    throw new DcacheError('VALUE_TOO_LARGE', `${told}, scripts use those of at most ${most}`);
+    throw new DcacheError('VALUE_TOO_LARGE', `${told}, and scripts are limited to values of ${most}`);
   }
 
   /** What is written here has no version yet. */

@@ -200,7 +200,7 @@ export class SpaceAllocator {
     if (!cap.isLimited) return new DcacheError('STORE_FULL', `all ${MAX_SEGMENTS} segments of the store are in use`);
     return new DcacheError(
       'STORE_FULL',
-      `the store has no room for ${neededBytes} bytes more under its cap of ${cap.maxBytes} bytes ` +
+      `the store has no free memory for ${neededBytes} more bytes under its limit of ${cap.maxBytes} bytes ` +
         `(policy ${cap.policy}): raise --max-memory, choose an eviction policy or delete keys`,
     );
   }

@@ -165,7 +165,7 @@ class Reader {
   private at = 0;
 
   constructor(frame: Uint8Array) {
-    if (frame.length < 8 || (frame.length & 3) !== 0) throw corrupt('a frame is cut short');
+    if (frame.length < 8 || (frame.length & 3) !== 0) throw corrupt('a frame is truncated');
     // A frame may lie anywhere in a network buffer; hashing wants whole words.
     this.frame = (frame.byteOffset & 3) === 0 ? frame : frame.slice();
     this.view = new DataView(this.frame.buffer, this.frame.byteOffset, this.frame.length);
@@ -184,7 +184,7 @@ class Reader {
 
   /** `items` of at least so many bytes each, if there is room for them: found before memory is taken. */
   count(items: number, itemBytes: number): number {
-    if (items < 0 || items * itemBytes > this.end - this.at) throw corrupt('a frame is cut short');
+    if (items < 0 || items * itemBytes > this.end - this.at) throw corrupt('a frame is truncated');
     return items;
   }
 
@@ -195,7 +195,7 @@ class Reader {
 
   private take(length: number): number {
     const at = this.at;
-    if (length < 0 || at + length > this.end) throw corrupt('a frame is cut short');
+    if (length < 0 || at + length > this.end) throw corrupt('a frame is truncated');
     this.at = at + length;
     return at;
   }

@@ -130,7 +130,7 @@ export class CodecPool implements RebuildPool {
         await nextIteration();
       }
     } catch (cause) {
-      const lost = new DcacheError('CODEC_WORKER_LOST', 'a codec thread died with its batch', { cause });
+      const lost = new DcacheError('CODEC_WORKER_LOST', 'a codec thread crashed while running a batch', { cause });
       for (const { reject } of batch) reject(this.isClosed ? closedError() : lost);
     } finally {
       this.batchesInFlight--;

@@ -36,7 +36,7 @@ export function chooseKernel(loadAddon: () => unknown = requireAddon): KernelCho
     const addon = loadAddon();
     if (!isXorAddon(addon)) return { kernel: loopKernel, addonProblem: 'the addon has no XOR function' };
     const kernel = addonKernel(addon);
-    if (!agreesWithLoop(kernel)) return { kernel: loopKernel, addonProblem: 'the addon XORs wrongly' };
+    if (!agreesWithLoop(kernel)) return { kernel: loopKernel, addonProblem: 'the addon computes wrong XOR results' };
     return { kernel, addonProblem: null };
   } catch (error) {
     return { kernel: loopKernel, addonProblem: reasonOf(error) };

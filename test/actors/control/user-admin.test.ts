@@ -63,7 +63,7 @@ test('a cluster with a node of 0.1.0 is told what it takes, and its log stays as
   node.committed.length = 0;
   expect(await settled(office.change(admin('ann')))).toMatchObject({
     code: 'NOT_ENOUGH_NODES',
-    message: expect.stringContaining('once every node runs release 0.2.0') as string,
+    message: expect.stringContaining('require release 0.2.0 or later on every node') as string,
   });
   expect(node.committed).toEqual([]);
 });

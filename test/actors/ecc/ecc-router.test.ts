@@ -212,9 +212,9 @@ describe('when nobody can serve', () => {
   test('requests wait for the groups to be created', async () => {
     router.onMap(EMPTY_MAP);
     const request = execute(get(0, 0), { timeoutMs: 100 });
-    expect(router.notServing).toMatch(/being set up/);
+    expect(router.notServing).toMatch(/initializing/);
     await scheduler.advance(200);
-    expect(request.outcome).toMatchObject({ code: 'NO_LEADER', message: /being set up/ });
+    expect(request.outcome).toMatchObject({ code: 'NO_LEADER', message: /initializing/ });
     execute(get(0, 0));
     router.onMap(MAP);
     expect([...served.keys()]).toEqual(['0.0']);
@@ -283,7 +283,7 @@ describe('while too few members of a group are up', () => {
     await scheduler.settle();
     expect(request.outcome).toMatchObject({ code: 'NOT_ENOUGH_NODES', outcome: 'not-done' });
     expect([...served.keys()]).toEqual(['0.0']);
-    expect(router.notServing).toContain('group 1 waits for n2');
+    expect(router.notServing).toContain('group 1 is waiting for n2');
   });
 
   test('requests for who cannot return fail with DATA_LOSS and the way out', async () => {

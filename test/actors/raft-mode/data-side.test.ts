@@ -154,7 +154,7 @@ test('a snapshot that is damaged takes the node down instead of being served', a
   const damaged: SnapshotFile = { ...written.file, checksum: written.file.checksum ^ 1 };
   const other = new Fixture(fixture.files);
   other.side.onEvents([restore({ ...written, file: damaged }), committed(setEntry(2, 'b', '2'))]);
-  await waitFor('the node fails', () => other.failures.length > 0);
+  await waitFor('the node failed', () => other.failures.length > 0);
   expect(other.failures[0]).toMatchObject({ code: 'DATA_CORRUPT' });
   expect(other.stateMachine.appliedIndex).toBe(0);
 });

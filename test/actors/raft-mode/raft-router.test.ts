@@ -219,7 +219,7 @@ describe('a node that leads', () => {
     await turn();
     await scheduler.advance(500);
     expect(write.outcome).toMatchObject({ code: 'DEADLINE_EXCEEDED', outcome: 'unknown' });
-    expect(messageOf(write)).toContain('may or may not be done: read the key');
+    expect(messageOf(write)).toContain('may or may not have been applied: read the key');
   });
 
   test('a write that is refused for a moment is proposed again, without any news of the cluster', async () => {
@@ -407,7 +407,7 @@ describe('without a leader', () => {
     const write = execute(set('1'));
     await turn();
     expect(write.outcome).toMatchObject({ code: 'NOT_ENOUGH_NODES', outcome: 'not-done' });
-    expect(messageOf(write)).toContain('1 of 3 nodes up, 2 needed; not up: n2, n3. Start one with');
+    expect(messageOf(write)).toContain('1 of 3 nodes up, 2 needed; down: n2, n3. Start one with');
   });
 
   test('requests that wait fail when too few nodes are left', async () => {
@@ -432,7 +432,7 @@ describe('without a leader', () => {
     router.onEvent({ type: 'view', view: view({ up: 1 }) });
     const write = execute(set('1'));
     await turn();
-    expect(messageOf(write)).toContain('this node cannot take part: n1 belongs to another cluster');
+    expect(messageOf(write)).toContain('this node cannot participate: n1 belongs to another cluster');
     expect(router.notServing).toContain('n1 belongs to another cluster');
   });
 });

@@ -105,7 +105,7 @@ function newReads(cacheBytes?: number): DegradedReads {
       run: async (job) => {
         jobs++;
         await Promise.resolve();
-        if (deaths-- > 0) throw new DcacheError('CODEC_WORKER_LOST', 'a codec thread died');
+        if (deaths-- > 0) throw new DcacheError('CODEC_WORKER_LOST', 'a codec thread crashed');
         return runRebuild(codec, job);
       },
     },

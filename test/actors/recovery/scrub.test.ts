@@ -172,7 +172,7 @@ describe('a scrub', () => {
     expect(() => alone.node(1).side.scrub()).toThrow(expect.objectContaining({ code: 'NO_LEADER' }));
     await alone.tellMap(5, newMap(2, 0));
     expect(() => alone.node(1).side.scrub()).toThrow(DcacheError);
-    expect(() => alone.node(1).side.scrub()).toThrow(/keeps no parity \(m = 0\).*--m 1 or more/);
+    expect(() => alone.node(1).side.scrub()).toThrow(/has no parity \(m = 0\).*--m 1 or more/);
   });
 });
 

@@ -148,7 +148,7 @@ describe('an actor that fails', () => {
     ['by an error of a broken node', 'fillDisk', /no space left/, 'DISK_FULL'],
     ['by an event that is not plain data', 'emitFunction', /could not be cloned/, 'INTERNAL'],
     ['by its own word', 'crashOutsideMessage', /timer went wrong/, 'INTERNAL'],
-    ['by process.exit', 'endThread', /exit code 7/, 'INTERNAL'],
+    ['by process.exit', 'endThread', /exited with code 7/, 'INTERNAL'],
     ['by an uncaught exception', 'throwUncaught', /nobody catches this/, 'INTERNAL'],
     ['by an uncaught DcacheError', 'throwUncaughtDcacheError', /no space left/, 'DISK_FULL'],
   ] as const)('%s rejects what is pending and takes the node down', async (_how, method, reason, code) => {

@@ -71,11 +71,11 @@ export class ReplyScanner {
         this.onLine();
         return;
       case 'behind body':
-        if (byte !== CR) throw unexpected(byte, 'the end of a value');
+        if (byte !== CR) throw unexpected(byte, 'to a value');
         this.place = 'end of body';
         return;
       case 'end of body':
-        if (byte !== LF) throw unexpected(byte, 'the end of a value');
+        if (byte !== LF) throw unexpected(byte, 'to a value');
         this.place = 'type';
         this.onReply(BULK, this.number);
         return;

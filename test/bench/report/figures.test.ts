@@ -61,9 +61,9 @@ describe('the page', () => {
     for (const words of [
       'Clients and servers shared one machine',
       'A holds 2,000 bytes; its floor is 1,733, 3 full copies would take 3,120',
-      'The longest time without an answer was 700 ms',
+      'The longest stall was 700 ms',
       '1 is kill n2 at 1.0 s',
-      '1.5 s later everything was whole again',
+      '1.5 s later the cluster was fully redundant again',
       '2 × Model X, 8.0 GiB, linux x64',
       '>overlap<',
       '>0.33<',

@@ -15,7 +15,7 @@ const system = (name: ComparedSystem['system'], bytesPerEntry: number): Compared
 
 test('memory is compared with memory, and not with the files of etcd', () => {
   const rows = ratioRows({ systems: [system('ecc', 100), system('redis-wait', 400), system('etcd', 800)] });
-  const bytes = 1 + RATIO_COLUMNS.indexOf('bytes an entry');
+  const bytes = 1 + RATIO_COLUMNS.indexOf('bytes per entry');
   expect(rows.map((row) => row[bytes])).toEqual(['0.25', 'on disk']);
 });
 

@@ -22,8 +22,8 @@ describe('a report file', () => {
   it('is refused with the reason when it is something else', () => {
     expect(() => readReport('x.json', '{')).toThrow(/^x\.json is not JSON/);
     expect(() => read([])).toThrow(/^x\.json is not an object/);
-    expect(() => read({})).toThrow(/^x\.json is JSON, but no report/);
-    expect(() => read({ ...sampleRun(), version: 2 })).toThrow(/x\.json is of version 2 .* reads version 1/);
+    expect(() => read({})).toThrow(/^x\.json is JSON, but not a report/);
+    expect(() => read({ ...sampleRun(), version: 2 })).toThrow(/x\.json has format version 2, .* reads version 1/);
     expect(() => read({ ...sampleRun(), durationMs: -1 })).toThrow(/^x\.json\.durationMs is not a number, 0 or more/);
     expect(() =>
       readReport('x.json', JSON.stringify(sampleRun()).replace('"windowMs":1000', '"windowMs":1e999')),
@@ -40,7 +40,7 @@ describe('a report file', () => {
         code: 'INVALID_ARGUMENT',
         message: expect.stringMatching(/gone\.json cannot be read: ENOENT/) as string,
       });
-      await expect(loadReports([folder])).rejects.toThrow(/is no file/);
+      await expect(loadReports([folder])).rejects.toThrow(/is not a file/);
       writeFileSync(join(folder, 'run.json'), JSON.stringify(sampleRun()));
       expect(await loadReports([join(folder, 'run.json')])).toMatchObject([{ report: { schema: 'dcache.bench.run' } }]);
     } finally {

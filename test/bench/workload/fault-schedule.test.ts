@@ -27,15 +27,15 @@ describe('a schedule of faults', () => {
     [{ restart: ['n2@-1s'] }, /--restart is "n2@-1s"/],
     [{ pause: ['n3@5s'] }, /--pause is "n3@5s"; it must be NODE@TIME\+LENGTH/],
     [{ cut: ['n1@5s+1s'] }, /--cut is "n1@5s\+1s"; it must be NODE-NODE@TIME\+LENGTH/],
-    [{ cut: ['n1-n1@5s+1s'] }, /a node cannot be cut off from itself/],
+    [{ cut: ['n1-n1@5s+1s'] }, /a node cannot be partitioned from itself/],
     [{ kill: ['n9@1s'] }, /--kill names n9, which is not started here; the nodes are n1, n2, n3/],
-    [{ kill: ['n1@31s'] }, /the run is over after 30000 ms; see --duration/],
-    [{ pause: ['n1@29s+2s'] }, /--pause of n1 is for 31000 ms/],
-    [{ restart: ['n1@5s'] }, /restart n1 at 5000 ms: n1 runs then; kill it first/],
-    [{ kill: ['n1@5s', 'n1@6s'] }, /n1 has been killed already; restart it first/],
-    [{ kill: ['n1@5s'], pause: ['n1@4s+3s'] }, /n1 is paused then/],
-    [{ kill: ['n1@5s'], pause: ['n1@6s+3s'] }, /n1 is down then/],
-    [{ cut: ['n1-n2@5s+5s', 'n2-n1@6s+1s'] }, /n2-n1 is cut already/],
+    [{ kill: ['n1@31s'] }, /the run ends after 30000 ms; see --duration/],
+    [{ pause: ['n1@29s+2s'] }, /--pause of n1 is scheduled at 31000 ms/],
+    [{ restart: ['n1@5s'] }, /restart n1 at 5000 ms: n1 is running at that time; kill it first/],
+    [{ kill: ['n1@5s', 'n1@6s'] }, /n1 is already killed; restart it first/],
+    [{ kill: ['n1@5s'], pause: ['n1@4s+3s'] }, /n1 is paused at that time/],
+    [{ kill: ['n1@5s'], pause: ['n1@6s+3s'] }, /n1 is down at that time/],
+    [{ cut: ['n1-n2@5s+5s', 'n2-n1@6s+1s'] }, /n2-n1 is already cut/],
   ])('that makes no sense is refused with the reason: %j', (flags, reason) => {
     expect(() => plan(flags)).toThrow(expect.objectContaining({ code: 'INVALID_ARGUMENT' }) as Error);
     expect(() => plan(flags)).toThrow(reason);

@@ -41,8 +41,8 @@ describe('the certificate of a node', () => {
 
   test.each([
     ['ends soon', { days: 5 }, 'warning', /valid for 4 days/],
-    ['has ended', { days: -2 }, 'problem', /has ended on/],
-    ['is for other hosts', { hosts: ['cache.example.com'] }, 'problem', /not for 127.0.0.1.*cache.example.com/],
+    ['has ended', { days: -2 }, 'problem', /expired on/],
+    ['is for other hosts', { hosts: ['cache.example.com'] }, 'problem', /not valid for 127.0.0.1.*cache.example.com/],
   ])('that %s is told, with the way out', async (_, wanted, state, message) => {
     const finding = await found(wanted);
     expect(finding).toMatchObject({ state, message: expect.stringMatching(message) as string });

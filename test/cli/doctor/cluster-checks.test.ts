@@ -63,7 +63,8 @@ function probe(nodes: readonly NodeReport[], changes: Partial<ClusterProbe> = {}
   return {
     nodeReport: (address) => {
       const found = nodes.find(({ clientAddress, up }) => up && clientAddress === address);
-      if (found === undefined) return Promise.reject(new DcacheError('UNREACHABLE', `nobody answers at ${address}`));
+      if (found === undefined)
+        return Promise.reject(new DcacheError('UNREACHABLE', `no node is reachable at ${address}`));
       return Promise.resolve(found);
     },
     clusterReport: () => Promise.resolve(report),
@@ -84,7 +85,7 @@ describe('a cluster', () => {
   test('with a node down names the command that starts it', async () => {
     const findings = await checkCluster(endpoints, probe([node('n1'), node('n2'), node('n3', { up: false })]), true);
     expect(findings).toContainEqual(
-      expect.objectContaining({ check: 'endpoint n3:7101', state: 'problem', fix: 'start it, as said below' }),
+      expect.objectContaining({ check: 'endpoint n3:7101', state: 'problem', fix: 'start it, as shown below' }),
     );
     const cluster = findings.find(({ check }) => check === 'cluster');
     expect(cluster).toMatchObject({
@@ -134,13 +135,13 @@ test('a clock that cannot be read is told, and no problem', async () => {
   expect(findings.at(-1)).toMatchObject({
     check: 'clock of n1',
     state: 'warning',
-    message: 'not compared: n1:7401 does not tell it (connect ECONNREFUSED)',
+    message: 'not compared: n1:7401 does not report its time (connect ECONNREFUSED)',
   });
 });
 
 test('where a cluster knows its users, the doctor says how to name one', async () => {
   const asking = {
-    nodeReport: () => Promise.reject(new DcacheError('NOT_AUTHENTICATED', 'name a user and a password')),
+    nodeReport: () => Promise.reject(new DcacheError('NOT_AUTHENTICATED', 'give a user name and a password')),
   };
   for (const named of [true, false]) {
     expect(await checkCluster(['n1:7101'], probe([node('n1')], asking), named)).toMatchObject([
@@ -170,7 +171,7 @@ describe('this machine', () => {
 
   test('gets no folder made by being asked about it', async () => {
     const folder = mkdtempSync(join(tmpdir(), 'dcache-doctor-'));
-    expect(await checkDataFolder(join(folder, 'a/b'))).toMatchObject({ check: 'data folder', fix: undefined });
+    expect(await checkDataFolder(join(folder, 'a/b'))).toMatchObject({ check: 'data directory', fix: undefined });
     expect(existsSync(join(folder, 'a'))).toBe(false);
     rmSync(folder, { recursive: true });
   });
@@ -202,7 +203,7 @@ test('findings are shown with their fixes and counted', () => {
 });
 
 test('nodes that want TLS are not taken for nodes that are down', async () => {
-  const wantsTls = (address: string): Promise<never> => Promise.reject(new UnsafeAddress(address, 'it wants TLS'));
+  const wantsTls = (address: string): Promise<never> => Promise.reject(new UnsafeAddress(address, 'it requires TLS'));
   const probe = {
     nodeReport: wantsTls,
     clusterReport: wantsTls,
@@ -211,6 +212,6 @@ test('nodes that want TLS are not taken for nodes that are down', async () => {
   };
   const [finding, ...others] = await checkCluster(['127.0.0.1:7101'], probe, false);
   expect(others).toEqual([]);
-  expect(finding).toMatchObject({ state: 'problem', message: expect.stringContaining('it wants TLS') as string });
+  expect(finding).toMatchObject({ state: 'problem', message: expect.stringContaining('it requires TLS') as string });
   expect(finding?.fix).toMatch(/--tls-ca/);
 });

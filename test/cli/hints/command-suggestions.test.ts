@@ -67,7 +67,7 @@ test('who wants to stop something is told how', () => {
 });
 
 test('what means nothing gets the list', () => {
-  expect(adviceFor(['kv', 'frobnicate'], NAMES)).toMatch(/^there is: kv append, .*kv ttl$/);
+  expect(adviceFor(['kv', 'frobnicate'], NAMES)).toMatch(/^available: kv append, .*kv ttl$/);
   expect(adviceFor(['frobnicate'], NAMES)).toContain('dcache --help');
 });
 

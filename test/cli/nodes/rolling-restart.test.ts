@@ -93,7 +93,7 @@ describe('the order of a rolling restart', () => {
 
   test('is the one that was asked for', () => {
     expect(restartOrder(report(MAP), ['n1', 'n3', 'n1'])).toEqual(['n1', 'n3']);
-    expect(() => restartOrder(report(MAP), ['n4'])).toThrow('no node called n4; it has n1, n2, n3');
+    expect(() => restartOrder(report(MAP), ['n4'])).toThrow('no node named n4; it has n1, n2, n3');
   });
 });
 

@@ -48,7 +48,7 @@ test.each<[string, ClusterView, EccReport | undefined]>([
   ['serving: n1 leads, 3 of 5 nodes up; no further node may fail', view(THREE), undefined],
   ['n1 leads: serving; 2 more nodes may fail', view(), FULL],
   ['n1 follows n2: serving; 2 more nodes may fail', view({ role: 'follower', leader: 2 }), FULL],
-  ['n1 leads: setting up the cluster (3 of 5 nodes here)', view(THREE), EMPTY],
+  ['n1 leads: initializing the cluster (3 of 5 nodes present)', view(THREE), EMPTY],
   [
     '2 of 5 nodes up, 3 needed: run this in another terminal, or `dcache cluster start`',
     view({ up: 2, leader: 0, missing: ['n3', 'n4', 'n5'] }),

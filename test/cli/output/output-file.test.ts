@@ -101,14 +101,14 @@ describe('an output file', () => {
   });
 
   test('is refused in advance if its directory is missing, or it is one', () => {
-    expect(() => checkOutput(join(folder, 'missing/run.json'))).toThrow(/--output: there is no folder .*missing/);
-    expect(() => checkOutput(folder)).toThrow(/is a folder; name a file in it/);
+    expect(() => checkOutput(join(folder, 'missing/run.json'))).toThrow(/--output: the directory .*missing/);
+    expect(() => checkOutput(folder)).toThrow(/is a directory; specify a file/);
   });
 
   // Only Linux has a device that is always full.
   test.runIf(fs.existsSync('/dev/full'))('that does not fit on the disk is reported as such', () => {
     const write = (): void => replaceFiles({ path: '/dev/full', content: '{}' });
-    expect(write).toThrow(/\/dev\/full cannot be written: ENOSPC.*make room or name another file/);
+    expect(write).toThrow(/\/dev\/full cannot be written: ENOSPC.*free some disk space or choose another file/);
     expect(write).toThrow(expect.objectContaining({ code: 'DISK_FULL' }) as Error);
   });
 });

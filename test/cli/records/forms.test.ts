@@ -9,7 +9,7 @@ async function loaded(name: string, content: string): Promise<string[]> {
 }
 
 const FRUITS = ['fruit=cherry', 'nut=almond'];
-const OF_ONE_OBJECT = '- map.json is one object, whose members were taken for keys with their values';
+const OF_ONE_OBJECT = '- map.json is a single object, whose members were loaded as keys and values';
 
 test.each<[what: string, name: string, content: string, expected: readonly string[]]>([
   ['a table of a wiki', 'a.md', '| key | value |\n| --- | :---: |\n| fruit | cherry |\n| nut | almond |\n', FRUITS],
@@ -33,7 +33,7 @@ test.each<[what: string, name: string, content: string, expected: readonly strin
   ],
   ['bars with blanks', 'a.txt', 'key   | value\nfruit | cherry\nnut   | almond\n', FRUITS],
   ['quotes and dashes in a drawn table', 'a.md', '| key | value |\n|-|-|\n| "a" | - |\n| - | - |\n', ['"a"=-', '-=-']],
-  ['bars without blanks', 'a.txt', 'key|value\nfruit|cherry\nnut|almond \n', ['fruit=cherry', 'nut=almond ', expect.stringMatching(/^- blanks around cells were loaded with them \(line 3\);/) as string]], // prettier-ignore
+  ['bars without blanks', 'a.txt', 'key|value\nfruit|cherry\nnut|almond \n', ['fruit=cherry', 'nut=almond ', expect.stringMatching(/^- whitespace around cells was kept \(line 3\);/) as string]], // prettier-ignore
   ['blanks before the comma', 'a.csv', 'key ,value\nfruit ,cherry\n"nut" , "almond"\n', FRUITS],
   ['blanks around commas', 'a.csv', ' key , value \n fruit , cherry \nnut,almond\n', FRUITS],
   ['a table of PowerShell', 'a.csv', '#TYPE System.Object\r\n"key","value"\r\n"fruit","cherry"\r\n', ['fruit=cherry']],
@@ -45,9 +45,9 @@ test.each<[what: string, name: string, content: string, expected: readonly strin
     ['cart:7={apples: 2, pears: 1} for 3600000 ms', 'cart:8={apples: 5}'],
   ],
   ['another column of that name', 'a.csv', 'key,value,field\na,1,x\n', ['a=1', '- columns that are not loaded: field']],
-  ['NULL of mysql', 'a.tsv', 'key\tvalue\na\tNULL\n', ['a=NULL', '- the value NULL was loaded as this word (line 2)']], // prettier-ignore
-  ['\\N of PostgreSQL', 'a.tsv', 'key\tvalue\tttl\na\t\\N\t\\N\nb\t1\t\\N\n', ['b=1', '- rows without a value, as databases write NULL, were left out (line 2)']], // prettier-ignore
-  ['line breaks of databases', 'a.tsv', 'key\tvalue\na\tone\\ntwo\nb\t1\nc\t\\\\\n', ['a=one\\ntwo', 'b=1', 'c=\\\\', expect.stringMatching(/^- \\n, .* \(2 rows, from line 2 on\); if a database/) as string]], // prettier-ignore
+  ['NULL of mysql', 'a.tsv', 'key\tvalue\na\tNULL\n', ['a=NULL', '- the value NULL was loaded as the literal text (line 2)']], // prettier-ignore
+  ['\\N of PostgreSQL', 'a.tsv', 'key\tvalue\tttl\na\t\\N\t\\N\nb\t1\t\\N\n', ['b=1', '- rows without a value (NULL in a database export) were skipped (line 2)']], // prettier-ignore
+  ['line breaks of databases', 'a.tsv', 'key\tvalue\na\tone\\ntwo\nb\t1\nc\t\\\\\n', ['a=one\\ntwo', 'b=1', 'c=\\\\', expect.stringMatching(/^- \\n, .* \(2 rows, from line 2 on\); if they stand for/) as string]], // prettier-ignore
   ['a column whose name has "ttl" in it', 'a.csv', 'key,value,bottle\na,1,x\n', ['a=1', '- columns that are not loaded: bottle']], // prettier-ignore
 
   [
@@ -82,7 +82,7 @@ test.each<[what: string, name: string, content: string, expected: readonly strin
     'a dump of memcached-tool',
     'a.txt',
     'Dumping memcache contents\nadd fruit 0 3600 6\r\ncherry\r\nadd nut 32 0 8\r\nal\r\nmond\r\nadd old 0 1600000000 1\r\nx\r\n',
-    ['fruit=cherry for 3600000 ms', 'nut=al\r\nmond', '- 1 key left out, whose time was over'],
+    ['fruit=cherry for 3600000 ms', 'nut=al\r\nmond', '- 1 expired key skipped'],
   ],
 ])('%s is loaded', async (_, name, content, expected) => {
   expect(await loaded(name, content)).toEqual(expected);
@@ -105,13 +105,13 @@ test.each<[what: string, name: string, content: string, message: string]>([
     'a number in a hash',
     'a.jsonl',
     '{"key":"h","hash":{"a":"1","b":1.10}}',
-    'b in hash is a number, and no text; put it in quotes, like "b": "1.10"',
+    'b in hash is a number, not a string; put it in quotes, like "b": "1.10"',
   ],
   [
     'a number in an object of keys',
     'a.json',
     '{"price": 1.10}',
-    'price is a number, and no text; put it in quotes, like "price": "1.10"',
+    'price is a number, not a string; put it in quotes, like "price": "1.10"',
   ],
   [
     'objects without keys',
@@ -140,7 +140,7 @@ test.each<[what: string, name: string, content: string, message: string]>([
   ['a list of pairs', 'a.json', '[["fruit","cherry"],["nut","almond"]]', "jq -c '.[] | {key: .[0], value: .[1]}'"],
   ['JSON with comments', 'a.jsonl', '// fruit\n{"key":"fruit","value":"cherry"}', 'is JSON with comments'],
   [
-    'commands in the protocol of Redis',
+    'commands in the Redis protocol',
     'a.resp',
     '*2\r\n$6\r\nSELECT\r\n$1\r\n0\r\n',
     'redis-cli -p 7501 --pipe < a.resp',
@@ -157,32 +157,32 @@ test.each<[what: string, name: string, content: string, message: string]>([
     'FRUIT=cherry\n',
     'a.txt may be settings; if so: dcache kv load a.txt --format env',
   ],
-  ['a column between blanks', 'a.txt', 'key     value\nfruit   cherry\n', 'with a comma, a tab or a bar between them'],
-  ['a table without names', 'a.csv', 'fruit,cherry\n', 'put such a row above it'],
+  ['a column between blanks', 'a.txt', 'key     value\nfruit   cherry\n', 'separated by a comma, a tab or a bar'],
+  ['a table without names', 'a.csv', 'fruit,cherry\n', 'add such a header row above it'],
   [
     'a value of several lines in a drawn table',
     'a.txt',
     ' key | value \n-----+-------\n a   | one  +\n     | two\n',
-    'a.txt, line 3: a value goes on in the next line',
+    'a.txt, line 3: a value continues on the next line',
   ],
   [
     'a hash in rows apart',
     'a.csv',
     'key,field,value\na,x,1\nb,x,1\na,y,1\n',
-    'a.csv, line 4: the fields of this key do not stand together',
+    'a.csv, line 4: the fields of this key are not in consecutive rows',
   ],
-  ['a value within a value', 'a.yaml', 'a: 1\nb:\n  c: 2\n', 'a.yaml, line 2: the value of b is no text'],
+  ['a value within a value', 'a.yaml', 'a: 1\nb:\n  c: 2\n', 'a.yaml, line 2: the value of b is not a string'],
   ['broken YAML', 'a.yaml', 'a: 1\nb: "2\n', 'a.yaml, line 3: Missing closing'],
   ['what .env leaves open', 'a.env', 'A=1\nCOLOUR=#fff\n', 'a.env, line 2: # may begin a comment here'],
   ['a quote over several lines', 'a.env', 'KEY="one\ntwo"\n', 'a.env, line 1: a quote is opened'],
   ['a time without a unit', 'a.csv', 'key,value,ttl\na,1,60\n', 'ttl is "60", without a unit'],
-  ['a time that is none', 'a.csv', 'key,value,ttl\na,1,soon\n', 'ttl is "soon"; a time to live is'],
-  ['a time of 0', 'a.csv', 'key,value,ttlMs\na,1,0\n', 'at least 1, or -1 for no end'],
+  ['a time that is none', 'a.csv', 'key,value,ttl\na,1,soon\n', 'ttl is "soon"; a TTL is'],
+  ['a time of 0', 'a.csv', 'key,value,ttlMs\na,1,0\n', 'at least 1, or -1 for no expiry'],
   [
     'a dump of memcached-tool that was cut off',
     'a.txt',
     'add a 0 0 1\r\nb\r\nadd b 0 0 10\r\nche',
-    'a.txt, line 3: the value of b is cut off',
+    'a.txt, line 3: the value of b is truncated',
   ],
 ])('%s is refused with a way out', async (_, name, content, message) => {
   await expect(loaded(name, content)).rejects.toMatchObject({

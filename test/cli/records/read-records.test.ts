@@ -44,9 +44,9 @@ test('sets and lists are lists, and sorted sets are objects with scores', async 
   const { records } = await read(lines.join('\n'));
   const written = records.map((record) => writeJsonLine({ ...record, version: 1, ttlMs: null }, 0).trimEnd());
   expect(written).toEqual(lines);
-  await expect(read('{"key": "s", "set": "a"}')).rejects.toThrow(/set is no list/);
+  await expect(read('{"key": "s", "set": "a"}')).rejects.toThrow(/set is not a list/);
   await expect(read('{"key": "s", "set": []}')).rejects.toThrow(/set has no elements/);
-  await expect(read('{"key": "z", "zset": {"a": "x"}}')).rejects.toThrow(/zset.a is "x"; a score is a number/);
+  await expect(read('{"key": "z", "zset": {"a": "x"}}')).rejects.toThrow(/zset.a is "x"; a score must be a number/);
 });
 
 test('a hash is an object, with base64 where anything in it is no text', async () => {
@@ -63,7 +63,7 @@ test('a hash is an object, with base64 where anything in it is no text', async (
   expect(await recordsOf('jsonl', text)).toEqual(
     items.map(({ key, value, fields }) => ({ key, value, fields, ttlMs: undefined })),
   );
-  await expect(read('{"key": "h", "hash": {"a": 1}}')).rejects.toThrow(/a in hash is a number, and no text/);
+  await expect(read('{"key": "h", "hash": {"a": 1}}')).rejects.toThrow(/a in hash is a number, not a string/);
   await expect(read('{"key": "h", "hash": {}}')).rejects.toThrow(/hash has no fields/);
 });
 
@@ -135,10 +135,10 @@ test.each([
 });
 
 test.each(['ttl', 'expires', 'Expires At', 'EX', 'max-age', 'expiry_ms', 'Lifetime'])(
-  'a column %s that does not say how long is refused, and no key lives for ever by it',
+  'a column %s that does not say how long is refused, and no key loses its TTL by it',
   async (name) => {
-    await expect(read(`key,value,${name}\na,1,60\n`)).rejects.toThrow('a time to live is ttlMs (milliseconds)');
-    await expect(read(JSON.stringify({ key: 'a', value: '1', [name]: 60 }))).rejects.toThrow('a time to live is ttlMs');
+    await expect(read(`key,value,${name}\na,1,60\n`)).rejects.toThrow('a TTL is ttlMs (milliseconds)');
+    await expect(read(JSON.stringify({ key: 'a', value: '1', [name]: 60 }))).rejects.toThrow('a TTL is ttlMs');
   },
 );
 
@@ -166,7 +166,7 @@ test('lines of redis-dump are read, and what dcache does not hold is counted', a
   ];
   expect(await shown(lines.join('\n'))).toEqual(['fruit=cherry', 'cart={apple: 2}', 'dessert=flan for 60000 ms']);
   expect((await read(lines.join('\n'))).notes).toEqual([
-    '1 list left out: of such a file strings and hashes are loaded',
+    '1 list skipped: only strings and hashes are loaded from such a file',
   ]);
 });
 
@@ -174,8 +174,8 @@ test('the JSON of rdb-tools is read, and that it has no times to live is told', 
   const { records, notes } = await read('[{\r\n"fruit":"cherry",\r\n"cart":{"apple":"2"}}]');
   expect(records).toEqual([{ key: Buffer.from('fruit'), value: Buffer.from('cherry'), ttlMs: undefined }]);
   expect(notes).toEqual([
-    expect.stringContaining('no times to live'),
-    '1 hash left out: of such a file only strings are loaded',
+    expect.stringContaining('omits TTLs:'),
+    '1 hash skipped: only strings are loaded from such a file',
   ]);
 });
 
@@ -198,30 +198,30 @@ test.each([
 });
 
 test.each<[RecordFormat, string, string]>([
-  ['jsonl', '{"key": "a", "value": "1"}\nkey=a', 'file, line 2: this is no JSON object'],
-  ['jsonl', '{"key": "a", "value": "1"}\n[]', 'file, line 2: this is no JSON object'],
+  ['jsonl', '{"key": "a", "value": "1"}\nkey=a', 'file, line 2: this is not a JSON object'],
+  ['jsonl', '{"key": "a", "value": "1"}\n[]', 'file, line 2: this is not a JSON object'],
   ['jsonl', '\n\n{"value": "1"}', 'line 3: it has no key'],
   ['jsonl', '{"key": "a"}', 'line 1: it has no value'],
   ['jsonl', '{"key": "", "value": "1"}', 'line 1: the key is empty'],
-  ['jsonl', '{"key": 7, "value": "1"}', 'key is a number, and no text; put it in quotes, like "key": "7"'],
+  ['jsonl', '{"key": 7, "value": "1"}', 'key is a number, not a string; put it in quotes, like "key": "7"'],
   [
     'jsonl',
     '{"key": "a", "value": {"b": 1}}',
-    'value is an object, and no text; put it in quotes, like "value": "{\\"b\\": 1}"',
+    'value is an object, not a string; put it in quotes, like "value": "{\\"b\\": 1}"',
   ],
   ['jsonl', '{"key": "a", "value": null}', 'value is null'],
-  ['jsonl', '{"key": "a", "value": "\\ud83d"}', 'value has half a character'],
-  ['jsonl', '{"key": "a", "valueBase64": "?"}', 'valueBase64 is no base64'],
-  ['jsonl', '{"key": "a", "valueBase64": "a"}', 'valueBase64 is cut off'],
-  ['jsonl', '{"key": "a", "valueBase64": "Y2hlcn"}', 'valueBase64 is cut off'],
+  ['jsonl', '{"key": "a", "value": "\\ud83d"}', 'value contains a lone surrogate'],
+  ['jsonl', '{"key": "a", "valueBase64": "?"}', 'valueBase64 is not valid base64'],
+  ['jsonl', '{"key": "a", "valueBase64": "a"}', 'valueBase64 is truncated'],
+  ['jsonl', '{"key": "a", "valueBase64": "Y2hlcn"}', 'valueBase64 is truncated'],
   ['jsonl', '{"key": "a", "value": "1", "valueBase64": "MQ=="}', 'it has value and valueBase64'],
   ['jsonl', '{"key": "a", "value": "1", "ttlMs": -5}', 'ttlMs is -5'],
   ['jsonl', '{"key": "a", "value": "1", "ttlMs": true}', 'ttlMs is true'],
   ['csv', 'key,value,ttlMs\na,1,60.000', 'ttlMs is "60.000"'],
   ['jsonl', '{"key": "a", "value": "1", "ttlMs": [5]}', 'ttlMs is [5]'],
-  ['jsonl', '[{"key": "a", "value": "1"},\n{"key": "b", "val', 'line 2: the file is cut off'],
+  ['jsonl', '[{"key": "a", "value": "1"},\n{"key": "b", "val', 'line 2: the file is truncated'],
   ['jsonl', '[{"key": "a", "value": "1"},\n', 'the ] of its array is missing'],
-  ['csv', 'fruit,cherry', 'line 1: the first row is fruit,cherry. It has to name the columns'],
+  ['csv', 'fruit,cherry', 'line 1: the first row is fruit,cherry. It must name the columns'],
   [
     'csv',
     'Export of May,\n,\nkey,value\na,b',
@@ -231,7 +231,7 @@ test.each<[RecordFormat, string, string]>([
   ['csv', 'key,value\na,b\nc', 'line 3: it has 1 fields, the first row has 2'],
   ['csv', 'key,value\na,b,c', 'line 2: it has 3 fields, the first row has 2'],
   ['csv', 'key,value\n,b', 'line 2: the key is empty'],
-  ['csv', 'key,value\na,"b"c', 'line 2: something follows the closing quote'],
+  ['csv', 'key,value\na,"b"c', 'line 2: unexpected text after the closing quote'],
   ['csv', 'key,value\na,"b\n\n', 'line 2: a quote is opened here and never closed'],
 ])('%s %j is refused: %s', async (format, text, message) => {
   await expect(recordsOf(format, text)).rejects.toMatchObject({

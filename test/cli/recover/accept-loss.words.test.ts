@@ -16,13 +16,13 @@ test('says of each group who is gone and what becomes of its partitions, and wha
     MAP,
   );
   const [, first, second] = text.split('\n').map((line) => line.trim().split(/ {2,}/));
-  expect(first).toEqual(['0', 'n1, n3', 'n4', 'n2, n5', 'in part', 'kept', 'in part']);
+  expect(first).toEqual(['0', 'n1, n3', 'n4', 'n2, n5', 'partly', 'kept', 'partly']);
   expect(second).toEqual(['4', 'n1, n3', 'n4', 'n2, n5', 'kept', 'lost', 'kept']);
   expect(text).toContain('Of the 15 partitions of the cluster, each with 7% of the slots:');
-  expect(text).toMatch(/ {2}1 \(7%\) begin empty/);
+  expect(text).toMatch(/ {2}1 \(7%\) restart empty/);
   expect(text).toMatch(/ {2}2 \(13%\) keep their newest writes/);
   expect(text).toMatch(/ {2}3 \(20%\) lose nothing/);
-  expect(text).toContain('If n4 came back first, less would be lost');
+  expect(text).toContain('If n4 came back first, less data would be lost');
 });
 
 test('says nothing of who is silent when nobody is', () => {
@@ -33,19 +33,19 @@ test('says nothing of who is silent when nobody is', () => {
 test('says of each node that has to be there first how it gets there: started, replaced, or let in again', () => {
   const report = clusterOf(newMap(2, 1), { 3: { ...DOWN, startCommand: 'dcache node start --id n3 --data-dir /d' } });
   expect(whoIsNeeded(['n3'], report).split('\n')).toEqual([
-    'partitions begin empty on n3, so somebody of that name has to be there first:',
+    'partitions restart empty on n3, so a node with that id must be up first:',
     '  - start n3: dcache node start --id n3 --data-dir /d',
-    '  - or another machine in its place: the same with --replace and its own addresses',
+    '  - or replace it with another machine: the same command with --replace and the new addresses',
     'Then run this command again.',
   ]);
   const removed = { ...report, nodes: report.nodes.slice(0, 2) };
-  expect(whoIsNeeded(['n3'], removed)).toContain('let a node called n3 in again (dcache cluster add n3)');
+  expect(whoIsNeeded(['n3'], removed)).toContain('readmit a node named n3 (dcache cluster add n3)');
 });
 
 test('while nothing is lost for good, says what brings back those who are away', () => {
   expect(whatElse(clusterOf(newMap(2, 1)))).toEqual([]);
   const away = clusterOf(newMap(2, 1), { 3: DOWN });
   expect(whatElse(away).join('\n')).toMatch(
-    /What you can do:\n {2}- start n3 .*\n {2}- or another machine in its place/,
+    /What you can do:\n {2}- start n3 .*\n {2}- or replace it with another machine/,
   );
 });

@@ -32,7 +32,7 @@ describe('the watch over a recovery', () => {
     const fed = clusterOf(LEARNS, { 1: { ecc: eccOf(1, { transfers: [transferTo(3)] }) } });
     const [progress] = watch.observe(fed, 750);
     expect(progress && describeEvent(progress)).toBe(
-      'n3: 75%, refills, 1.0 KiB of 4.0 KiB, 512 B a second, 6 s left, 2 of 3 groups in sync',
+      'n3: 75%, resyncing, 1.0 KiB of 4.0 KiB, 512 B/s, 6 s left, 2 of 3 groups in sync',
     );
     expect(watch.observe(clusterOf(MAP), 1_250)).toEqual([{ event: 'back', node: 'n3', elapsedMs: 1_250 }]);
     expect(watch.verdict).toBe('whole');
@@ -50,7 +50,7 @@ describe('the watch over a recovery', () => {
     expect(watch.observe(clusterOf(OUT, { 3: DOWN }), 0)).toEqual([]);
     expect([watch.verdict, watch.isOver(0)]).toEqual(['whole', true]);
     expect(() => new RecoveryWatch(['n7']).observe(clusterOf(MAP), 0)).toThrow(
-      'the cluster has no node called n7; it has n1, n2, n3. A new one may join after `dcache cluster add n7`',
+      'the cluster has no node named n7; it has n1, n2, n3. A new one may join after `dcache cluster add n7`',
     );
   });
 
@@ -92,7 +92,7 @@ describe('in raft mode', () => {
       clusterOf(undefined, { 1: { commit, applied: commit }, 2: { commit, applied: commit }, 3: { applied } });
     expect(names(watch.observe(at(10_000, 4_000), 0))).toEqual(['n3 catching-up']);
     const [progress] = watch.observe(at(20_000, 7_000), 250);
-    expect(progress && describeEvent(progress)).toBe('n3: 50%, catches up, entry 7000 of 10000');
+    expect(progress && describeEvent(progress)).toBe('n3: 50%, catching up, entry 7000 of 10000');
     expect(names(watch.observe(at(20_000, 19_900), 500))).toEqual(['back']);
     expect(watch.verdict).toBe('whole');
   });

@@ -31,7 +31,7 @@ test.each([
   ['redis://:se#cret@cache', /# as %23/],
   ['redis://:secret%@cache', /write % itself as %25/],
   ['redis://secret@cache', /a user and no password/],
-  ['postgres://me:secret@cache/db', /^postgres:\/\/ cannot be read from; give a file, .* redis:/],
+  ['postgres://me:secret@cache/db', /^postgres:\/\/ is not supported; give a file, .* redis:/],
 ])('%s is refused with what to write, and without any part of a password', (text, expected) => {
   const refused = expect.objectContaining({
     code: 'INVALID_ARGUMENT',

@@ -79,8 +79,8 @@ test('other types are counted, and strings over a limit are named', async () => 
   );
   expect(records.map(({ key }) => key.toString())).toEqual(['taken']);
   const [types, refused, ...names] = source.leftOut.lines();
-  expect(types).toBe('3 of type MBbloom-- and 1 ReJSON-RL left out: dcache does not hold them');
-  expect(refused).toBe('2 keys left out, over a limit of dcache:');
+  expect(types).toBe('3 of type MBbloom-- and 1 ReJSON-RL skipped: dcache does not support them');
+  expect(refused).toBe('2 keys skipped, over a limit of dcache:');
   expect(names).toEqual([
     '  "": the key is empty',
     expect.stringMatching(/^ {2}k{60}\.\.\.: the key has 70000 bytes, at most 65536/),
@@ -134,17 +134,17 @@ test('keys that end or change between two questions are no errors', async () => 
   };
   const loaded = await load(redis);
   expect(textsOf(loaded)).toEqual({ stays: 'v' });
-  expect(loaded.source.leftOut.lines()).toEqual(['1 MBbloom-- left out: dcache does not hold them']);
+  expect(loaded.source.leftOut.lines()).toEqual(['1 MBbloom-- skipped: dcache does not support them']);
 });
 
 test.each([
-  ['AUTH', 'WRONGPASS invalid username-password pair', 'INVALID_ARGUMENT', /does not know this user/],
-  ['CLUSTER', 'NOAUTH Authentication required.', 'INVALID_ARGUMENT', /wants a password: redis:/],
+  ['AUTH', 'WRONGPASS invalid username-password pair', 'INVALID_ARGUMENT', /rejected the user/],
+  ['CLUSTER', 'NOAUTH Authentication required.', 'INVALID_ARGUMENT', /requires a password: redis:/],
   ['CLUSTER', 'LOADING Redis is loading the dataset in memory', 'UNREACHABLE', /still loading/],
   ['SCAN', 'NOPERM this user has no permissions', 'INVALID_ARGUMENT', /it needs SCAN/],
   ['GETRANGE', 'MOVED 1 127.0.0.1:1', 'WRONG_NODE', /load again/],
-  ['PTTL', 'BUSY Redis is busy running a script', 'UNREACHABLE', /cannot answer now/],
-  ['SCAN', 'ERR unknown command', 'INVALID_ARGUMENT', /refuses to be read/],
+  ['PTTL', 'BUSY Redis is busy running a script', 'UNREACHABLE', /is temporarily unavailable/],
+  ['SCAN', 'ERR unknown command', 'INVALID_ARGUMENT', /rejected the read/],
 ])('%s answered by %s is %s, with what to do', async (command, reply, code, expected) => {
   const redis = await redisWith({ a: { value: 'v' } });
   redis.answer = (name) => (name === command ? `-${reply}\r\n` : undefined);
@@ -158,8 +158,8 @@ test('a server without passwords is read with one', async () => {
 });
 
 test.each([
-  ['hang up', 'UNREACHABLE', /the connection to .* has ended/],
-  ['silence', 'UNREACHABLE', /does not answer any more; --timeout/],
+  ['hang up', 'UNREACHABLE', /the connection to .* was closed/],
+  ['silence', 'UNREACHABLE', /stopped responding; raise --timeout/],
   ['HTTP/1.1 400 Bad Request\r\n', 'INVALID_ARGUMENT', /does not speak the Redis protocol/],
 ])('%j in the middle ends the work and says why', async (answer, code, expected) => {
   const redis = await redisWith({ a: { value: 'v' } });

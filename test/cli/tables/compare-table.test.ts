@@ -77,7 +77,9 @@ describe('a comparison', () => {
 
   it('is between systems that there are, two at least', () => {
     expect(parseSystems('etcd, ecc')).toEqual(['ecc', 'etcd']);
-    expect(() => parseSystems('ecc,hazelcast')).toThrow(/--only names "hazelcast"; it takes ecc, raft, redis/);
-    expect(() => parseSystems('ecc')).toThrow(/it takes two to compare/);
+    expect(() => parseSystems('ecc,hazelcast')).toThrow(
+      /--only has the unknown system "hazelcast"; use a comma-separated list of ecc, raft, redis/,
+    );
+    expect(() => parseSystems('ecc')).toThrow(/a comparison needs two/);
   });
 });

@@ -58,20 +58,23 @@ const leader = node('n1', { role: 'leader' });
 
 test.each<[string, ClusterReport]>([
   [
-    'cluster 01234567, raft mode: serving; 3 of 3 nodes up, 1 more node may fail',
+    'HEALTHY: cluster 01234567, raft mode: serving; 3 of 3 nodes up, 1 more node may fail',
     report(leader, node('n2'), node('n3')),
   ],
   [
-    'cluster 01234567, raft mode: serving; 2 of 3 nodes up, no further node may fail',
+    'DEGRADED: cluster 01234567, raft mode: serving; 2 of 3 nodes up, no further node may fail',
     report(leader, node('n2'), down('n3')),
   ],
-  ['cluster 01234567, raft mode: not serving; 1 of 3 nodes up, 2 needed', report(node('n1'), down('n2'), down('n3'))],
   [
-    'cluster 01234567, raft mode: not serving; 2 of 3 nodes up, no leader elected yet',
+    'UNAVAILABLE: cluster 01234567, raft mode: not serving; 1 of 3 nodes up, 2 needed',
+    report(node('n1'), down('n2'), down('n3')),
+  ],
+  [
+    'UNAVAILABLE: cluster 01234567, raft mode: not serving; 2 of 3 nodes up, no leader elected yet',
     report(node('n1'), node('n2'), down('n3')),
   ],
   [
-    'cluster not founded yet: not serving; 1 of 2 nodes up, 2 needed',
+    'UNAVAILABLE: cluster not bootstrapped yet: not serving; 1 of 2 nodes up, 2 needed',
     { ...report(node('n1'), down('n2')), clusterId: '' },
   ],
 ])('"%s"', (sentence, state) => {
@@ -165,10 +168,10 @@ test('what compression saves is told where there is any', () => {
 });
 
 test('a node that cannot take part says why, unless the summary does', () => {
-  const reason = 'this node cannot take part: the certificate of n2 has expired';
+  const reason = 'this node cannot participate: the certificate of n2 has expired';
   const alone = { notServing: '1 of 3 nodes up, 2 needed' };
   expect(statusTable(report(node('n1', { notServing: reason }), down('n2'), down('n3')))).toContain(
-    `\nn1 does not serve: ${reason}\n`,
+    `\nn1 is not serving: ${reason}\n`,
   );
-  expect(statusTable(report(node('n1', alone), down('n2'), down('n3')))).not.toContain('does not serve');
+  expect(statusTable(report(node('n1', alone), down('n2'), down('n3')))).not.toContain('is not serving');
 });

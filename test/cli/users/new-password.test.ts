@@ -30,8 +30,8 @@ test('spaces are part of a password', async () => {
 test.each<[string, string | Uint8Array, string]>([
   ['empty', '', 'is empty'],
   ['only a line end', '\n', 'is empty'],
-  ['of another kind', 'cherry\nfig\n', 'has several lines'],
-  ['no text', Uint8Array.of(0xff, 0xfe, 1), 'is no text'],
+  ['of several lines', 'cherry\nfig\n', 'has several lines'],
+  ['no text', Uint8Array.of(0xff, 0xfe, 1), 'is not text'],
 ])('a file that is %s is refused', async (_, content, message) => {
   await expect(read(content)).rejects.toMatchObject({
     code: 'INVALID_ARGUMENT',

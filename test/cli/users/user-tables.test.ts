@@ -15,7 +15,7 @@ test('users are shown with prefixes as people type them', () => {
   expect(rows.map((row) => row.trim().split(/\s{2,}/))).toEqual([
     ['USER', 'ROLE', 'KEYS', 'SHOWS WHO HE IS BY'],
     ['ann', 'admin', 'all', 'a password'],
-    ['default', 'admin', 'all', 'nothing: it is whoever names no user'],
+    ['default', 'admin', 'all', 'none: used by unauthenticated clients'],
     ['shop', 'write', 'cart:* base64:/w==*', 'one of 2 passwords'],
     ['visitor', 'read', 'all', 'a certificate'],
   ]);
@@ -23,19 +23,19 @@ test('users are shown with prefixes as people type them', () => {
 });
 
 test('it is told when clients that name no user are refused from then on, or nobody is any more', () => {
-  const refused = expect.stringContaining('are refused from now on') as string;
+  const refused = expect.stringContaining('are rejected from now on') as string;
   expect(anonymousAccessNote([], [ANN])).toEqual(refused);
   expect(anonymousAccessNote([ANN, DEFAULT], [ANN])).toEqual(refused);
   expect(anonymousAccessNote([], [DEFAULT])).toBeUndefined();
   expect(anonymousAccessNote([ANN], [ANN, DEFAULT])).toBeUndefined();
-  expect(anonymousAccessNote([ANN], [])).toContain('everybody may do everything');
+  expect(anonymousAccessNote([ANN], [])).toContain('authentication is disabled');
 });
 
 test('a change is foreseen, and refused as the cluster would refuse it', () => {
   expect(previewUserChange([ANN], { name: 'ann' }, 'add')).toEqual([{ ...ANN, passwords: 2 }]);
   expect(previewUserChange([ANN], { name: 'default', role: 'admin' }, 'none')).toEqual([ANN, DEFAULT]);
   expect(() => previewUserChange([], { name: 'bob', role: 'write' }, 'replace')).toThrow(
-    'the first user has to be an admin',
+    'the first user must be an admin',
   );
-  expect(() => previewUserChange([ANN], { name: 'bob' }, 'replace')).toThrow('there is no user bob yet');
+  expect(() => previewUserChange([ANN], { name: 'bob' }, 'replace')).toThrow('the user bob is new');
 });

@@ -13,7 +13,7 @@ test('the defaults can be used', () => {
 
 test.each<[Partial<EccTimings>, RegExp]>([
   [{ heartbeatMs: 0 }, /heartbeatMs \(0\) must be at least 1/],
-  [{ heartbeatMs: 0.5 }, /heartbeatMs \(0.5\) must be a whole number/],
+  [{ heartbeatMs: 0.5 }, /heartbeatMs \(0.5\) must be a non-negative integer/],
   [{ driftPercent: 51 }, /driftPercent \(51\) must be at most 50/],
   [{ leaseMs: 299 }, /leaseMs \(299\) must be at least three heartbeats/],
   [{ minElectionTimeoutMs: 199 }, /election timeout \(199 ms\) must be at least two heartbeats/],

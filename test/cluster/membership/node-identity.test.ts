@@ -27,9 +27,7 @@ test('a release that does not know the version of the cluster is refused from ei
   const [risen, old] = [speaker('n1', { clusterVersion: 2 }), speaker('n2', { newestVersion: 1 })];
   for (const refusal of [refusePeer(risen, old), refusePeer(old, risen)]) {
     expect(refusal?.code).toBe('CONFIG_INVALID');
-    expect(refusal?.message).toMatch(
-      /^n2 runs a release .* gone on to version 2: start n2 with release 0\.2\.0 or later$/,
-    );
+    expect(refusal?.message).toMatch(/^n2 runs a release .* is at version 2: start n2 with release 0\.2\.0 or later$/);
   }
   expect(refusePeer(speaker('n1'), old)).toBeUndefined();
 });

@@ -138,7 +138,7 @@ test('people are told why a place moves', () => {
     const move = planMove(map, observed);
     return move?.type === 'begin-move' ? moveReason(map, observed, move) : 'nothing moves';
   };
-  expect(why({})).toBe('n1 bears as much as 5 usual places, n6 0');
+  expect(why({})).toBe('n1 carries the load of 5 average shard positions, n6 0');
   expect(why({ emptying: new Set([node(2)]) })).toBe('n2 is to be removed');
   expect(why({}, ['a', 'a', 'a', 'b', 'b', 'c'])).toBe('3 holders of the group are in zone a, 0 in c');
 });

@@ -31,7 +31,7 @@ test('roles contain each other, and prefixes say which keys are meant', () => {
 
 describe('somebody is always in charge', () => {
   test('so the first user is an admin whom nobody has to know a certificate of', () => {
-    const refused = 'the first user has to be an admin with a password';
+    const refused = 'the first user must be an admin with a password';
     expect(() => changed(NO_USERS, { name: 'app', role: 'write', password: replace })).toThrow(refused);
     expect(() => changed(NO_USERS, { name: 'ann', role: 'admin', password: none })).toThrow(refused);
     expect(changed(NO_USERS, { name: 'ann', role: 'admin', password: replace })).toHaveLength(1);
@@ -49,7 +49,7 @@ describe('somebody is always in charge', () => {
 
   test('so the last admin stays, unless he is the last user at all', () => {
     const users = changed([ANN], { name: 'app', role: 'write', password: replace });
-    const refused = 'let somebody else be an admin with a password first';
+    const refused = 'make another user an admin with a password first';
     expect(() => removed(users, 'ann')).toThrow(refused);
     expect(() => changed(users, { name: 'ann', role: 'write' })).toThrow(refused);
     expect(() => changed(users, { name: 'ann', password: none })).toThrow(refused);
@@ -82,8 +82,8 @@ describe('a change', () => {
   });
 
   test.each<[string, UserChange, string]>([
-    ['a name with a space', { name: 'ann b', role: 'read' }, 'is not a user name'],
-    ['a new user without a role', { name: 'bob', password: replace }, 'there is no user bob yet'],
+    ['a name with a space', { name: 'ann b', role: 'read' }, 'is not a valid user name'],
+    ['a new user without a role', { name: 'bob', password: replace }, 'the user bob is new'],
     ['an empty prefix', { name: 'ann', prefixes: [bytes('')] }, 'a prefix is empty'],
     ['too long prefixes', { name: 'ann', prefixes: [new Uint8Array(LIMITS.maxUserPrefixBytes + 1)] }, 'at most'],
   ])('with %s is refused', (_, change, message) => {

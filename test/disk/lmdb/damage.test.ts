@@ -83,7 +83,7 @@ describe('a database file', () => {
   test.each([
     ['is empty', () => truncateSync(file, 0), /is empty/],
     ['was cut off inside of the first page', () => truncateSync(file, 100), /ends inside of a meta page/],
-    ['was cut off inside of the log', () => truncateSync(file, 5 * 4096), /has only 5: it was cut off/],
+    ['was cut off inside of the log', () => truncateSync(file, 5 * 4096), /has only 5: it is truncated/],
     ['is missing while its folder is there', () => rmSync(file), /has no data\.mdb/],
     ['is all zeros', () => writeFileSync(file, new Uint8Array(200_000)), /no lmdb meta page at byte 0/],
     ['is something else', () => writeFileSync(file, 'x'.repeat(50_000)), /no lmdb meta page at byte 0/],
@@ -91,7 +91,7 @@ describe('a database file', () => {
     damage();
     const message = await refusal('DATA_CORRUPT');
     expect(message).toMatch(reason);
-    expect(message).toContain('remove it so that this node joins anew');
+    expect(message).toContain('remove it so that this node rejoins');
   });
 
   test('with any page or bit damaged is refused or still whole, and never kills the process', async () => {

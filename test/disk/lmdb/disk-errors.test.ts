@@ -9,11 +9,11 @@ test.each(['EIO', constants.errno.EIO])(
   (code) => {
     const { code: told, message } = diskError('data', 'appending', failed(code));
     expect(told).toBe('DATA_CORRUPT');
-    expect(message).toMatch(/start the node again first.*remove it/);
+    expect(message).toMatch(/restart the node first.*remove it/);
   },
 );
 
 test('what is damaged is not tried again', () => {
   const corrupted = -30796;
-  expect(diskError('data', 'opening', failed(corrupted)).message).not.toContain('again first');
+  expect(diskError('data', 'opening', failed(corrupted)).message).not.toContain('node first');
 });

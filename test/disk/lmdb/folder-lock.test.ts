@@ -43,7 +43,7 @@ test('a folder is refused while a live process holds it, whatever the order of t
     const name = claimOf(process.ppid, nonce, 'holds');
     await expect(claimFolder(folder)).rejects.toMatchObject({
       code: 'NODE_ID_IN_USE',
-      message: expect.stringContaining(`held by process ${process.ppid}; stop that node`) as string,
+      message: expect.stringContaining(`locked by process ${process.ppid}; stop that node`) as string,
     });
     expect(readdirSync(folder)).toEqual([name]);
     rmSync(join(folder, name));
@@ -81,7 +81,7 @@ test('a claim that cannot be taken back is a typed error of closing, and does no
   mkdirSync(claim); // what is no file cannot be removed as one
   await expect(close()).rejects.toMatchObject({
     name: 'DcacheError',
-    message: expect.stringContaining(`data folder ${folder}: closing failed`) as string,
+    message: expect.stringContaining(`data directory ${folder}: closing failed`) as string,
   });
   rmSync(claim, { recursive: true });
   await (await openRaftLog(options)).close();

@@ -70,7 +70,7 @@ test('a folder held by a live process is refused, with its pid, and free once th
   }
   await expect(openRaftLog({ folder, maxTailBytes, journalBytes })).rejects.toMatchObject({
     code: 'NODE_ID_IN_USE',
-    message: expect.stringContaining(`held by process ${child.pid}`) as string,
+    message: expect.stringContaining(`locked by process ${child.pid}`) as string,
   });
   const dead = once(child, 'exit');
   child.kill('SIGKILL');

@@ -124,7 +124,7 @@ const SESSIONS: readonly Target[] = [
     (message) => void senderOf(readNodeIdentity(message)),
   ),
   messageTarget(
-    'answer to a join',
+    'reply to a join',
     JoinResponse,
     fc
       .nat(9)

@@ -135,7 +135,7 @@ export const REDIS_TARGETS: readonly Target[] = [
       const told = new EmptyCache(SCRIPT_BOUNDS).run(Buffer.from(input).toString('latin1'), { keys: ['a', 'b'] });
       assert.match(told, /^[-+:$*,_#%~(=][^]*\r\n$/);
       if (told.startsWith('-')) assert.equal(told.indexOf('\r\n'), told.length - 2);
-      assert(!told.includes('defect of the server'), told);
+      assert(!told.includes('hit an internal error of the server'), told);
       if (told.startsWith('-ERR Error compiling')) throw new NoScript(told);
     },
     isRefusal: (error) => error instanceof NoScript,

@@ -10,7 +10,7 @@ test('a speaker is taken as it is', () => {
 });
 
 test.each([
-  ['no speaker at all', undefined, 'the first message of a stream names its sender'],
+  ['no speaker at all', undefined, 'the first message of a stream must identify its sender'],
   ['a malformed name', { nodeId: 'N 1' }, 'malformed node id'],
   ['an unknown mode', { mode: 'mirror' }, 'unknown mode'],
   ['half a raft id', { raftId: 0.5 }, 'malformed raft id'],
@@ -30,5 +30,5 @@ test.each<JoinAnswer>([
 
 test('an admission without founders is refused: its raft id could not be used', () => {
   const wire = { raftId: 4, clusterId: CLUSTER, leaderAddress: '', founders: [] };
-  expect(() => readJoinAnswer(wire)).toThrow('malformed answer to a join request');
+  expect(() => readJoinAnswer(wire)).toThrow('malformed reply to a join request');
 });

@@ -63,7 +63,7 @@ test('what a later version might send is not taken for something else', () => {
 test('a set cannot both keep and replace its time to live', () => {
   const key = Uint8Array.of(1);
   const value = { key, value: key, ttlMs: 5, keepTtl: true, condition: undefined, returnOld: false };
-  expect(() => readRequest({ $case: 'set', value })).toThrow('ttl_ms, ends_at_ms and keep_ttl exclude each other');
+  expect(() => readRequest({ $case: 'set', value })).toThrow('ttl_ms, ends_at_ms and keep_ttl are mutually exclusive');
 });
 
 test('a condition that is spelled out as false asks for nothing', () => {

@@ -12,7 +12,7 @@ afterEach(closeAll);
 const PATIENT = { ...FAST, firstPauseMs: 600_000, longestPauseMs: 600_000 };
 
 function failedAttempts({ logger }: LinkPeer): number {
-  return logger.records.filter(({ message }) => message === 'data link cannot be made').length;
+  return logger.records.filter(({ message }) => message === 'data link cannot be established').length;
 }
 
 /** n2 hears n1, and not the other way round. */

@@ -134,7 +134,7 @@ describe('wrong bytes', () => {
       await waitFor('the connection ends', () => end.closed);
     }
     expect(a.counted('dataLinkFaults')).toEqual({ garbage: 5 });
-    expect(a.warnings).toEqual(['a data link was given up: what came is not a frame of a data link']);
+    expect(a.warnings).toEqual(['a data link was dropped: the received data is not a data link frame']);
   });
 });
 

@@ -10,8 +10,8 @@ afterEach(closeAll);
 
 test.each<[string, LinkSelf, string, RegExp]>([
   ['of another cluster', linkSelf('n2', 1, { clusterId: 'd2'.repeat(16) }), 'cluster', /n1 to cluster c1/],
-  ['of another code', linkSelf('n2', 1, { k: 2 }), 'code', /n2 codes 2\+2, n1 3\+2/],
-  ['that is another node', linkSelf('n3'), 'node', /n1 looks for n2, but this is n3/],
+  ['of another code', linkSelf('n2', 1, { k: 2 }), 'code', /n2 uses the code 2\+2, n1 3\+2/],
+  ['that is another node', linkSelf('n3'), 'node', /n1 expects n2, but this is n3/],
 ])('a node %s refuses, and both ends say why, once', async (_, self, reason, message) => {
   const a = await LinkPeer.open(linkSelf('n1'));
   const b = await LinkPeer.open(self);
@@ -69,10 +69,15 @@ test('a node that speaks another version is told so', async () => {
   later.socket.write(ofNextVersion(handshakeFrame(linkSelf('n2'), nodeId('n1'))));
   await waitFor('it was refused', () => later.closed);
   expect(later.frames.map(({ payload }) => readRefusal(payload))).toEqual([
-    { reason: 'version', message: 'n1 speaks version 2 of the data link: run the same version of dcache on both' },
+    {
+      reason: 'version',
+      message: 'n1 uses version 2 of the data link protocol: run the same version of dcache on both',
+    },
   ]);
   await waitFor('it is counted', () => a.counted('dataLinkRefusals')['version'] === 1);
-  expect(a.warnings).toEqual([expect.stringMatching(/version 3 of the data link is spoken there, 2 here/)]);
+  expect(a.warnings).toEqual([
+    expect.stringMatching(/the peer uses version 3 of the data link protocol, this node version 2/),
+  ]);
 });
 
 test('a refusal by another version is understood', async () => {

@@ -186,8 +186,8 @@ describe('no link is made', () => {
 
   test.each([
     ['of another cluster', linkSelf('n2', 1, { clusterId: 'd2'.repeat(16) }), /n1 to cluster c1/],
-    ['of another code', linkSelf('n2', 1, { k: 2 }), /codes 2\+2/],
-    ['that is another node', linkSelf('n3'), /looks for n2, but this is n3/],
+    ['of another code', linkSelf('n2', 1, { k: 2 }), /uses the code 2\+2/],
+    ['that is another node', linkSelf('n3'), /expects n2, but this is n3/],
   ])('with a node %s: it goes on by the session, and the log says why', async (_, self, reason) => {
     const node = await AskedNode.open(self);
     node.answer = () => DONE;
@@ -260,7 +260,7 @@ describe('an end that does not do its part', () => {
     const outcomes = await Promise.all(failures);
     expect(outcomes.at(-1)).toMatchObject({
       code: 'OUTCOME_UNKNOWN',
-      message: expect.stringContaining('nothing was heard') as unknown,
+      message: expect.stringContaining('nothing was received') as unknown,
     });
   });
 

@@ -31,23 +31,26 @@ export const OURS: Scripts = {
     ['CLIENT MAINT_NOTIFICATIONS ON', "-ERR unknown subcommand 'MAINT_NOTIFICATIONS'. Try CLIENT HELP."],
     [
       'SENTINEL MASTERS',
-      "-ERR unknown command 'SENTINEL', with args beginning with: 'MASTERS' ; SENTINEL has a port of its own: --sentinel-listen, 7701 for n1 by default",
+      "-ERR unknown command 'SENTINEL', with args beginning with: 'MASTERS' ; SENTINEL has its own port: --sentinel-listen, 7701 for n1 by default",
     ],
     ['PING', '+PONG'],
   ],
   'what Redis has and dcache has not': [
     [
       'GETBIT bits 1',
-      "-ERR unknown command 'GETBIT', with args beginning with: 'bits' '1' ; commands for single bits are not there",
+      "-ERR unknown command 'GETBIT', with args beginning with: 'bits' '1' ; bitmap commands are not supported yet",
     ],
     [
       'SWAPDB 0 1',
-      "-ERR unknown command 'SWAPDB', with args beginning with: '0' '1' ; databases do not change places: let programs choose the other one by SELECT",
+      "-ERR unknown command 'SWAPDB', with args beginning with: '0' '1' ; swapping databases is not supported; switch databases with SELECT",
     ],
     ['LPUSHY queue', "-ERR unknown command 'LPUSHY', with args beginning with: 'queue' "],
   ],
   'settings are not changed from here': [
-    ['CONFIG SET maxmemory 1', '-ERR CONFIG SET failed - settings are those that the node was started with'],
+    [
+      'CONFIG SET maxmemory 1',
+      "-ERR CONFIG SET failed - 'maxmemory' cannot be changed at run time; restart the node with --max-memory",
+    ],
     ['CONFIG SET timeout 0', '+OK'],
     ['FUNCTION LIST', '-ERR functions are not supported'],
   ],
@@ -56,7 +59,7 @@ export const OURS: Scripts = {
     ['CONFIG GET zset-max-listpack-entries', '*2 $25 zset-max-listpack-entries $1 0'],
     [
       'CONFIG SET stream-node-max-bytes 1 list-compress-depth -1',
-      "-ERR CONFIG SET failed (possibly related to argument 'list-compress-depth') - argument must be a whole number from 0 on",
+      "-ERR CONFIG SET failed (possibly related to argument 'list-compress-depth') - argument must be an integer of at least 0",
     ],
     ['CONFIG GET stream-node-max-bytes', '*2 $21 stream-node-max-bytes $4 8192'],
     ['CONFIG SET list-compress-depth', "-ERR wrong number of arguments for 'config|set' command"],
@@ -66,10 +69,7 @@ export const OURS: Scripts = {
     ['MEMORY USAGE k', ':16'],
     ['MEMORY USAGE k SAMPLES 5', ':16'],
     ['MEMORY USAGE nokey', '$-1'],
-    [
-      'MEMORY DOCTOR',
-      '-ERR MEMORY DOCTOR is not supported: `dcache cluster status` and INFO memory tell what nodes hold',
-    ],
+    ['MEMORY DOCTOR', '-ERR MEMORY DOCTOR is not supported: use `dcache cluster status` or INFO memory'],
     ['MEMORY USAGE', '-ERR syntax error'],
   ],
   'the log of slow requests': [
@@ -82,16 +82,16 @@ export const OURS: Scripts = {
   'HELP names what there is': [
     [
       'OBJECT HELP',
-      '*7 +OBJECT <subcommand> [<arg> [value] [opt] ...]. Subcommands are: +ENCODING key +FREQ key +IDLETIME key +REFCOUNT key +HELP +    How Redis would keep the value. When and how often a key was used is not told: IDLETIME is 0, FREQ refused.',
+      '*7 +OBJECT <subcommand> [<arg> [value] [opt] ...]. Subcommands are: +ENCODING key +FREQ key +IDLETIME key +REFCOUNT key +HELP +    Returns the encoding that Redis would use. Access times and frequency are not tracked: IDLETIME is 0, and FREQ is an error.',
     ],
     ['OBJECT IDLETIME none', '$-1'],
     [
       'SLOWLOG HELP',
-      '*6 +SLOWLOG <subcommand> [<arg> [value] [opt] ...]. Subcommands are: +GET [count] +LEN +RESET +HELP +    Requests to this node that took 10 ms or longer, the newest first: what they did, and their first key.',
+      '*6 +SLOWLOG <subcommand> [<arg> [value] [opt] ...]. Subcommands are: +GET [count] +LEN +RESET +HELP +    Lists requests to this node that took 10 ms or longer, newest first, with their type and first key.',
     ],
     [
       'MEMORY HELP',
-      '*4 +MEMORY <subcommand> [<arg> [value] [opt] ...]. Subcommands are: +USAGE key [SAMPLES count] +HELP +    Bytes that a key and its value take at one node, without compression; parity and the index come to that.',
+      '*4 +MEMORY <subcommand> [<arg> [value] [opt] ...]. Subcommands are: +USAGE key [SAMPLES count] +HELP +    Returns the bytes that a key and its value use on one node, uncompressed and without parity or index.',
     ],
   ],
   'categories of commands': [

@@ -236,6 +236,6 @@ describe.each([0, 3])('commands for 5,000 keys of database %i', (database) => {
     meanwhile = () => {
       if (asked.length > 2_048) throw new DcacheError('STORE_FULL', 'full');
     };
-    expect(await client.ask('MSET', ...pairs)).toContain('2952 of 5000 keys may not be written');
+    expect(await client.ask('MSET', ...pairs)).toContain('2952 of 5000 keys may not have been written');
   });
 });

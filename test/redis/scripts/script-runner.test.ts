@@ -47,7 +47,7 @@ describe('what remains of a script', () => {
     const cache = new EmptyCache({ steps: 10_000, bytes: 1_000_000 });
     cache.set('k', 'before');
     const encodedReply = cache.run("redis.call('SET', KEYS[1], 'after') while true do pcall(error) end", ONE);
-    expect(encodedReply).toBe('-ERR the script takes too much time and was stopped; nothing is done\r\n');
+    expect(encodedReply).toBe('-ERR the script takes too much time and was stopped; nothing was changed\r\n');
     expect(cache.get('k')).toBe('before');
     expect(cache.run("return redis.call('GET', KEYS[1])", ONE)).toBe('$6\r\nbefore\r\n');
   });
@@ -93,7 +93,7 @@ describe('what remains of a script', () => {
   test('that takes too much memory is nothing', () => {
     const cache = new EmptyCache({ steps: Infinity, bytes: 1_000_000 });
     const encodedReply = cache.run("redis.call('SET', KEYS[1], 1) local s = 'x' while true do s = s .. s end", ONE);
-    expect(encodedReply).toBe('-ERR the script takes too much memory and was stopped; nothing is done\r\n');
+    expect(encodedReply).toBe('-ERR the script takes too much memory and was stopped; nothing was changed\r\n');
     expect(cache.get('k')).toBeNull();
   });
 
@@ -117,7 +117,7 @@ describe('what remains of a script', () => {
   ])('that answers too much is nothing: %s', (text) => {
     const cache = new EmptyCache();
     const encodedReply = cache.run(`redis.call('SET', KEYS[1], 1) ${text}`, ONE);
-    expect(encodedReply).toBe('-ERR the script answers more than 1048576 bytes; nothing is done\r\n');
+    expect(encodedReply).toBe('-ERR the reply of the script exceeds 1048576 bytes; nothing was changed\r\n');
     expect(cache.get('k')).toBeNull();
   });
 });
@@ -157,10 +157,10 @@ describe('a key that a script builds', () => {
 test('while nodes of earlier releases may have to run it, a script may use the keys that it names, and no others', () => {
   const cache = new EmptyCache();
   expect(cache.run("return redis.call('GET', 'other')", ONE)).toMatch(
-    /^-ERR the script uses the key 'other', which it does not declare/,
+    /^-ERR the script uses the undeclared key 'other'/,
   );
-  expect(cache.run("return redis.pcall('DEL', KEYS[1], 'other').err", ONE)).toContain('does not declare');
-  expect(cache.run("return redis.call('DBSIZE')", ONE)).toMatch(/^-ERR DBSIZE is about all keys/);
+  expect(cache.run("return redis.pcall('DEL', KEYS[1], 'other').err", ONE)).toContain('undeclared key');
+  expect(cache.run("return redis.call('DBSIZE')", ONE)).toMatch(/^-ERR DBSIZE operates on all keys/);
 });
 
 test.each([
@@ -198,7 +198,7 @@ test('a value that would take long to copy is refused', () => {
   cache.store.apply(set);
   expect(cache.run("return redis.call('STRLEN', KEYS[1])", ONE)).toBe(':1048577\r\n');
   expect(cache.run("return redis.call('GET', KEYS[1])", ONE)).toMatch(
-    /^-ERR the value of k has 1048577 bytes, scripts use/,
+    /^-ERR the value of k has 1048577 bytes, and scripts are limited/,
   );
 });
 
@@ -223,7 +223,7 @@ test('a defect of a command ends the script, and is in the log', () => {
   engine.begin(() => ({ type: 'get', value: null, version: 0 }), 0);
   const { encodedReply, isStopped } = engine.run(script ?? { program: new Uint8Array(), readsOnly: true }, requests);
   expect([Buffer.from(encodedReply).toString(), isStopped]).toEqual([
-    '-ERR the script has come to a defect of the server; nothing is done\r\n',
+    '-ERR the script hit an internal error of the server; nothing was changed\r\n',
     true,
   ]);
   expect(JSON.stringify(logger.records)).toContain('a defect');

@@ -141,7 +141,7 @@ test('an MGET whose values are more than may be is refused before all of them ha
   try {
     const other = await large.connect();
     const reply = await other.ask('MGET', ...Array.from({ length: 5_000 }, () => 'a'));
-    expect(reply).toBe('-ERR the values have more than 268435456 bytes; ask for fewer keys at a time\r\n');
+    expect(reply).toBe('-ERR the values exceed 268435456 bytes; request fewer keys at a time\r\n');
     expect(asked.length).toBeLessThan(5_000);
   } finally {
     await large.close();
@@ -171,7 +171,7 @@ describe('what a client is told of a failure', () => {
     await arrived(2);
     asked[0]?.fail(new DcacheError('STORE_FULL', 'why'));
     asked[1]?.answer(line.startsWith('DEL') ? { type: 'delete', deleted: true } : DONE);
-    expect(await client.reply()).toBe('-ERR outcome unknown: 1 of 2 keys may not be written (why)\r\n');
+    expect(await client.reply()).toBe('-ERR outcome unknown: 1 of 2 keys may not have been written (why)\r\n');
   });
 
   test('MSET where no key is written', async () => {
@@ -184,7 +184,7 @@ describe('what a client is told of a failure', () => {
   test('what is not done and may be in a moment is tried again before anybody hears of it', async () => {
     send('SET a 1');
     await arrived(1);
-    asked[0]?.fail(new DcacheError('NO_LEADER', 'an election is under way'));
+    asked[0]?.fail(new DcacheError('NO_LEADER', 'an election is in progress'));
     await arrived(2);
     asked[1]?.answer(DONE);
     expect(await client.reply()).toBe('+OK\r\n');

@@ -26,12 +26,12 @@ test('tells who goes, comes back, joins, is taken out and leads, the newest firs
   events.onView(viewOf([...ALL, 'n4'], { leader: 2 }), 4);
   events.onView(viewOf(['n2', 'n3', 'n4'], { leader: 1 }), 5);
   expect(told(events)).toEqual([
-    '5 n1 was taken out',
+    '5 n1 was removed',
     '5 n2 was elected leader',
     '4 n4 has joined',
     '3 n1 is back',
     '2 n2 was elected leader',
-    '2 n1 is gone',
+    '2 n1 is down',
   ]);
 });
 
@@ -54,11 +54,11 @@ test('places that move one after the other are one event', () => {
     })),
   });
   for (const groups of [0, 1, 2, 3]) events.onMap(moved(groups), groups);
-  expect(told(events)).toEqual(['3 n4 has places of n3 (3 places)']);
+  expect(told(events)).toEqual(['3 n4 took over shards of n3 (3 shard positions)']);
 });
 
 test('what several nodes have seen is told once, and again when it happens again', () => {
-  const gone = (atMs: number) => ({ atMs, text: 'n3 is gone' });
+  const gone = (atMs: number) => ({ atMs, text: 'n3 is down' });
   expect(eventsTogether([[gone(100)], [gone(90), { atMs: 95, text: 'n3 is back' }], [gone(60_000)]])).toEqual([
     gone(60_000),
     { atMs: 95, text: 'n3 is back' },

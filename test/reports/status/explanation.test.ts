@@ -15,30 +15,30 @@ const explained = (cluster: ClusterReport) => explain(cluster, recoveryState(clu
 describe('an explanation', () => {
   test('of a cluster that is whole is one sentence', () => {
     expect(describeExplanation(explained(clusterOf(MAP)))).toBe(
-      'cluster 01234567, ecc mode, RS(2,1): serving; 1 more node may fail\n\nEverything is where it should be.',
+      'HEALTHY: cluster 01234567, ecc mode, RS(2,1): serving; 1 more node may fail\n\nThe cluster is fully redundant.',
     );
   });
 
   test('of a node that is down says who answers in its place, and how it is started', () => {
     const told = explained(clusterOf(OUT, { 1: { ...DOWN }, 2: { role: 'leader' } }));
     expect(told.missing).toEqual([
-      'n1 does not answer',
-      'group 0 is worst off: 2 of its 3 nodes are up and in sync, 2 it needs',
+      'n1 is unreachable',
+      'group 0 has the least redundancy: 2 of its 3 nodes are up and in sync, and 2 are required',
     ]);
-    expect(told.underWay).toEqual(['n3 leads partition 0 of group 0 in place of n1: no request fails for it']);
+    expect(told.underWay).toEqual(['n3 is primary of partition 0 of group 0 in place of n1, so no request fails']);
     expect(told.toDo).toEqual([
-      'start n1 on its machine, with the data folder that it had: dcache node start --id n1 --mode ecc --nodes 3 --k 2 --m 1',
-      'or another machine in its place: the same with --replace and its own addresses',
+      'start n1 on its machine, with its previous data directory: dcache node start --id n1 --mode ecc --nodes 3 --k 2 --m 1',
+      'or replace it with another machine: the same command with --replace and the new addresses',
     ]);
     const text = describeExplanation(told);
-    expect(text).toContain('What is missing\n  - n1 does not answer\n');
-    expect(text).toMatch(/In which order, and why\n {2}1\. Requests come first/);
+    expect(text).toContain('What is missing\n  - n1 is unreachable\n');
+    expect(text).toMatch(/In which order, and why\n {2}1\. Client requests have priority:/);
   });
 
   test('of a node that is down says who gets its places, if there is anybody', () => {
     const cluster = clusterOf(OUT, { 1: DOWN });
     const told = explained({ ...cluster, nodes: [...cluster.nodes, reportOf(4, 'ecc')], up: 3 });
-    expect(told.toDo).toContainEqual(expect.stringMatching(/^or nothing: n4 gets its places when n1 /));
+    expect(told.toDo).toContainEqual(expect.stringMatching(/^or wait: n4 gets its shard positions when n1 /));
   });
 
   test('of a node that is gone says that its places wait while nobody has room for them', () => {
@@ -46,7 +46,7 @@ describe('an explanation', () => {
     const full = reportOf(4, 'ecc', { ecc: eccOf(4, { mostPlaces: 1 }) });
     const told = explained({ ...cluster, clusterVersion: 2, nodes: [...cluster.nodes, full], up: 3 });
     expect(told.missing).toContain(
-      'if n1 stays away, 2 places of n1 wait: no other node has room for them under its --max-memory',
+      'if n1 stays down, 2 shard positions of n1 are unassigned: no other node has free memory for them under its --max-memory',
     );
   });
 
@@ -56,7 +56,7 @@ describe('an explanation', () => {
       [0, 1, 2, 3, 4, 5].map((group) => ({ type: 'remove', group, epoch: 1, member: life(1) })),
     );
     expect(explained(clusterOf(away, { 1: DOWN, 2: { role: 'leader' } })).underWay).toEqual([
-      'n2 and n3 lead 4 partitions in place of n1: no request fails for it',
+      'n2 and n3 are primaries of 4 partitions in place of n1, so no request fails',
     ]);
   });
 
@@ -64,22 +64,22 @@ describe('an explanation', () => {
     const waits = { notServing: '1 of 3 nodes up, 2 needed', reachable: 1, role: 'follower' };
     const told = explained(clusterOf(MAP, { 1: DOWN, 2: DOWN, 3: waits }));
     expect(told.missing.slice(0, 3)).toEqual([
-      'n1 does not answer',
-      'n2 does not answer',
+      'n1 is unreachable',
+      'n2 is unreachable',
       'n3 is up, and cannot serve without more nodes',
     ]);
     expect(told.toDo).toEqual([
       expect.stringMatching(/^start n1 /),
       expect.stringMatching(/^start n2 /),
-      expect.stringMatching(/^or, if the disks .* start the cluster anew$/),
+      expect.stringMatching(/^or, if a majority of the disks .* start a new cluster$/),
     ]);
   });
 
   test('of several that do not serve for the same reason says it once', () => {
     const waits = { notServing: 'group 0 waits for n3' };
     expect(explained(clusterOf(MAP, { 1: waits, 2: waits, 3: DOWN })).missing.slice(0, 2)).toEqual([
-      'n3 does not answer',
-      'n1, n2 are up, and do not serve: group 0 waits for n3',
+      'n3 is unreachable',
+      'n1, n2 are up, but not serving: group 0 waits for n3',
     ]);
   });
 
@@ -87,7 +87,7 @@ describe('an explanation', () => {
     const cluster = clusterOf(MAP, { 2: { ecc: eccOf(2, { lostGroups: [0] }) } });
     const told = explained({ ...cluster, nodes: cluster.nodes.slice(1), up: 2 });
     expect(told.toDo).toEqual([
-      expect.stringMatching(/^let a node called n1 in again \(dcache cluster add n1\), .*: dcache node start --id n1 /),
+      expect.stringMatching(/^readmit a node named n1 \(dcache cluster add n1\), .*: dcache node start --id n1 /),
       expect.stringMatching(/dcache cluster recover --accept-data-loss$/),
     ]);
   });
@@ -98,33 +98,31 @@ describe('an explanation', () => {
 
   test('of a node whose cap is too small says that it needs a larger one', () => {
     const told = explained(clusterOf(LEARNS, { 1: { ecc: eccOf(1, { refillPauseMs: 900 }) } }));
-    expect(told.toDo).toEqual([expect.stringMatching(/^start n1 again with a larger --max-memory/)]);
+    expect(told.toDo).toEqual([expect.stringMatching(/^restart n1 with a larger --max-memory/)]);
   });
 
   test('of a node that is refilled says by whom, and that nobody has to do anything', () => {
     const feeder = { ecc: eccOf(3, { transfers: [transferTo(1)] }) };
     const told = explained(clusterOf(LEARNS, { 3: feeder }));
-    expect(told.missing[0]).toBe(
-      'n1 is up, but what it holds is old or gone: it is in sync in 2 of the 3 groups that it has a place in',
-    );
+    expect(told.missing[0]).toBe('n1 is up, but its data is stale or lost: it is in sync in 2 of its 3 groups');
     expect(told.underWay).toEqual([
-      'n3 sends n1 what it lacks: refills, 1.0 KiB of 4.0 KiB, 512 B a second, 6 s left, 2 of 3 groups in sync',
+      'n3 sends n1 its missing data: resyncing, 1.0 KiB of 4.0 KiB, 512 B/s, 6 s left, 2 of 3 groups in sync',
     ]);
-    expect(describeExplanation(told)).toContain('What you can do\n  - nothing: it goes on by itself');
+    expect(describeExplanation(told)).toContain('What you can do\n  - nothing: recovery is automatic');
   });
 
   test('of a node that was taken out for good says how somebody gets its places', () => {
     const cluster = clusterOf(OUT);
     const told = explained({ ...cluster, nodes: cluster.nodes.slice(1), up: 2 });
-    expect(told.missing[0]).toBe('n1 was taken out of the cluster for good, and its places in 3 groups are empty');
-    expect(told.toDo[0]).toMatch(/^start a node of another name: it gets the places of n1 /);
+    expect(told.missing[0]).toBe('n1 was removed from the cluster, and its shard positions in 3 groups are vacant');
+    expect(told.toDo[0]).toMatch(/^start a node with another id: it takes over the shards of n1 /);
   });
 
   test('of a node that was taken out for good asks for nothing where others have room for its places', () => {
     const cluster = clusterOf(OUT);
     const roomy = reportOf(4, 'ecc', { ecc: eccOf(4, { mostPlaces: 3 }) });
     const told = explained({ ...cluster, clusterVersion: 2, nodes: [...cluster.nodes.slice(1), roomy], up: 3 });
-    expect(told.underWay).toContain('n4 gets the places of n1, and then what belongs there');
+    expect(told.underWay).toContain('n4 gets the shard positions of n1, and then their data');
     expect(told.toDo).toEqual([]);
   });
 
@@ -133,18 +131,18 @@ describe('an explanation', () => {
     expect(told.toDo).toContainEqual(expect.stringContaining('dcache cluster recover --accept-data-loss'));
     const declared = { ...MAP, groups: MAP.groups.map((group) => ({ ...group, loss: 'declared' as const })) };
     expect(explained(clusterOf(declared)).toDo).toEqual([
-      'data were given up. Take note of it: dcache cluster recover --acknowledge-loss',
+      'data was discarded. Acknowledge the loss: dcache cluster recover --acknowledge-loss',
     ]);
   });
 
   test('in raft mode uses the same words, and speaks of entries and votes', () => {
     const told = explained(clusterOf(undefined, { 2: DOWN, 3: { role: 'learner' } }));
-    expect(told.missing).toEqual(['n2 does not answer', 'n3 does not vote yet; it has 9 of 9 entries']);
+    expect(told.missing).toEqual(['n2 is unreachable', 'n3 does not vote yet; it has 9 of 9 entries']);
     expect(told.underWay).toEqual([
-      'n1, which leads, sends n3 what it lacks: learns, entry 9 of 9; it votes when it has caught up',
+      'n1, the leader, sends n3 its missing entries: learner, entry 9 of 9; it votes when it has caught up',
     ]);
     expect(told.toDo[0]).toBe(
-      'start n2 on its machine, with the data folder that it had: dcache node start --id n2 --mode raft --nodes 3',
+      'start n2 on its machine, with its previous data directory: dcache node start --id n2 --mode raft --nodes 3',
     );
   });
 });

@@ -48,7 +48,7 @@ describe('an overview', () => {
 
   test('names a node that is down, and says how to start it', () => {
     const { findings, nodes } = overviewOf(clusterOf(MAP, { 3: DOWN }), ALL.slice(0, 2), NOW_MS);
-    expect(findings[0]?.text).toContain('n3 does not answer');
+    expect(findings[0]?.text).toContain('n3 is unreachable');
     expect(findings[0]?.toDo[0]).toMatch(/: dcache node start --id n3 /);
     expect(nodes[2]).toMatchObject({ up: false, now: undefined });
   });
@@ -65,13 +65,13 @@ describe('an overview', () => {
         sample(NOW_MS - (13 - i) * SPAN_MS, { lateMs: delays[i % delays.length] ?? 0 }),
       );
     expect(told([10], [200, 300], [20])).toEqual([
-      'hint: n2 has been slow for a minute: it was late by 200 ms or more all the time, the others 20 ms.',
+      'hint: n2 has been slow for a minute: it had an event-loop lag of at least 200 ms throughout, the other nodes 20 ms.',
     ]);
     expect(told([10], [200, 200, 200, 200, 200, 200, 10], [20])).toEqual([]);
     expect(told([200], [200], [500])).toEqual([]);
     const answers = clusterOf(MAP, { 2: { leastAnswerMs: 5 }, 3: { answerMs: 400, leastAnswerMs: 300 } });
     const [finding] = overviewOf(answers, ALL, NOW_MS).findings;
-    expect(finding?.text).toContain('n3 has been slow for a minute: it has answered other nodes after 300 ms');
+    expect(finding?.text).toContain('n3 has been slow for a minute: it had a peer round-trip time of at least 300 ms');
     expect(finding?.toDo[1]).toContain('dcache cluster restart n3');
   });
 
@@ -112,7 +112,7 @@ describe('an overview', () => {
     const overview = overviewOf(clusterOf(MAP), [{ ...activityOf('n1'), busiest }, ...ALL.slice(1)], NOW_MS);
     expect(overview.busiest).toEqual([{ key: 'hot', perSecond: 1_500, share: 0.5 }]);
     expect(overview.findings.map(({ text }) => text)).toEqual([
-      'The key hot gets 50% of the requests, 1500 a second. One node answers them all.',
+      'The hot key hot receives 50% of the requests, 1500 ops/s. One node serves all of them.',
     ]);
   });
 

@@ -51,7 +51,7 @@ test.each<[string, KvRequest, string, RegExp]>([
     'no time to live at all',
     set({ lifetime: { type: 'ttl', ttlMs: 0 } }),
     'INVALID_ARGUMENT',
-    /^the time to live in ms is 0; it must be a whole number from 1 to/,
+    /^the TTL in ms is 0; it must be an integer from 1 to/,
   ],
   [
     'half a millisecond to live',
@@ -63,7 +63,7 @@ test.each<[string, KvRequest, string, RegExp]>([
     'a time to live beyond a century',
     set({ lifetime: { type: 'ttl', ttlMs: LIMITS.maxTtlMs + 1 } }),
     'INVALID_ARGUMENT',
-    /time to live/,
+    /TTL/,
   ],
   [
     'version 0 as a condition',

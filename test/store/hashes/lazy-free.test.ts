@@ -140,7 +140,7 @@ describe('a large collection', () => {
 
   test('that is deleted makes room at once in a full store', () => {
     rule({ maxBytes: 4_000_000, policy: 'noeviction' });
-    expect(() => fill('h', 10_000)).toThrow('no room');
+    expect(() => fill('h', 10_000)).toThrow('no free memory');
     store.apply(deleting('h'));
     fill('other', 3_000);
     expect(rightFields('other')).toBe(3_000);

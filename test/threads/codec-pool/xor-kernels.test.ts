@@ -45,7 +45,7 @@ describe('without a working addon the loop is chosen, and the reason kept for th
       /Cannot find module/,
     ],
     ['is something else', () => ({ encode: () => undefined }), /no XOR function/],
-    ['XORs wrongly', () => ({ XOR: () => undefined }), /XORs wrongly/],
+    ['computes wrong XOR results', () => ({ XOR: () => undefined }), /wrong XOR results/],
   ])('when it %s', (_, load, reason) => {
     const { kernel, addonProblem } = chooseKernel(load);
     expect(kernel.name).toBe('loop');

@@ -42,11 +42,11 @@ export class DataLosses {
     for (const { group, epoch } of losses) {
       const loss = known.find((other) => other.group === group && other.epoch === epoch);
       if (loss === undefined) {
-        const told = `group ${group} is not what it was when its loss was looked at; look again`;
+        const told = `group ${group} has changed since the loss was previewed; preview it again`;
         throw new DcacheError('INVALID_ARGUMENT', told);
       }
       if (loss.missing.length > 0) {
-        const told = `group ${group} begins empty on ${loss.missing.join(', ')}, which must be up for that: start it first`;
+        const told = `group ${group} restarts empty on ${loss.missing.join(', ')}, which must be up: start it first`;
         throw new DcacheError('NOT_ENOUGH_NODES', told);
       }
     }

@@ -69,8 +69,11 @@ export class HeartbeatSender {
     this.timer = new CompanionTimer(scheduler, { periodMs: timings.heartbeatMs, latestMs }, () => this.beat());
     this.mainWatchdog = new MainWatchdog(mainLiveness, timings.leaseMs, (hangs) => {
       if (hangs)
-        logger.error({ leaseMs: timings.leaseMs }, 'the main thread hangs: no heartbeats, so the lease runs out');
-      else logger.info({}, 'the main thread runs again: heartbeats go on');
+        logger.error(
+          { leaseMs: timings.leaseMs },
+          'the main thread hangs: heartbeats are suspended, so the lease will expire',
+        );
+      else logger.info({}, 'the main thread is responsive again: heartbeats resume');
     });
   }
 

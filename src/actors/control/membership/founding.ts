@@ -141,6 +141,9 @@ export class Founding {
       if (!isClusterId(answer.clusterId)) return `${address} answered with a malformed cluster id`;
       return { type: 'joined', raftId: answer.raftId, founders: answer.founders, clusterId: answer.clusterId };
     }
-    return 'the cluster has no leader, so it cannot admit a node with an empty data folder. If this one ran before, start it with its old --data-dir';
+    return (
+      'the cluster has no leader, so it cannot admit a node with an empty data directory. If this node ran ' +
+      'before, start it with its old --data-dir'
+    );
   }
 }

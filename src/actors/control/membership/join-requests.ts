@@ -58,8 +58,8 @@ export class JoinRequests {
     const before = this.inHand.get(nodeId);
     if (before?.incarnation === incarnation && before.replaces === replaces) return before.answer;
     if (before !== undefined || this.inHand.size >= LIMITS.maxNodes) {
-      const whose = before === undefined ? 'requests of other nodes' : `another request of a node called ${nodeId}`;
-      throw new DcacheError('OVERLOADED', `the leader deals with ${whose} to join; try again in a moment`);
+      const whose = before === undefined ? 'requests of other nodes' : `another request of a node named ${nodeId}`;
+      throw new DcacheError('OVERLOADED', `the leader is processing ${whose} to join; try again in a moment`);
     }
     const answer = this.deal(asking, replaces);
     this.inHand.set(nodeId, { incarnation, replaces, answer });
@@ -75,7 +75,7 @@ export class JoinRequests {
     await this.confirm(asking);
     const leading = this.deps.leading();
     if (leading.term === term) return leading.membership.admit(asking, replaces);
-    throw new DcacheError('NO_LEADER', 'leadership has moved on; try again');
+    throw new DcacheError('NO_LEADER', 'the leader has changed; try again');
   }
 
   private async confirm(asking: NodeIdentity): Promise<void> {
@@ -84,13 +84,14 @@ export class JoinRequests {
     if (there.nodeId !== nodeId) {
       throw new DcacheError(
         'NODE_ID_IN_USE',
-        `${nodeId} gives ${controlAddress} as its control address, where ${there.nodeId} answers: give each node an address of its own`,
+        `${nodeId} advertises the control address ${controlAddress}, which belongs to ${there.nodeId}: give each ` +
+          'node its own address',
       );
     }
     if (there.incarnation === asking.incarnation && there.raftId === 0) return;
     throw new DcacheError(
       'NODE_ID_IN_USE',
-      `this request to join is late: ${nodeId} at ${controlAddress} has been started again or admitted since`,
+      `this join request is stale: ${nodeId} at ${controlAddress} has since restarted or been admitted`,
     );
   }
 
@@ -101,7 +102,8 @@ export class JoinRequests {
       if (!(error instanceof DcacheError)) throw error;
       throw new DcacheError(
         'UNREACHABLE',
-        `the leader does not reach ${nodeId} at its control address ${controlAddress} (${error.message}); check --control-listen and --advertise-host there`,
+        `the leader cannot reach ${nodeId} at its control address ${controlAddress} (${error.message}); check ` +
+          '--control-listen and --advertise-host on that node',
       );
     }
   }

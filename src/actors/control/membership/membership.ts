@@ -77,7 +77,8 @@ export class Membership {
     if (isElsewhere && before.incarnation !== speaker.incarnation && isUp()) {
       throw new DcacheError(
         'NODE_ID_IN_USE',
-        `${speaker.nodeId} runs at ${before.controlAddress}: stop it there before it is started at ${speaker.controlAddress} with the same data folder`,
+        `${speaker.nodeId} is running at ${before.controlAddress}: stop it there before starting it at ` +
+          `${speaker.controlAddress} with the same data directory`,
       );
     }
     // Nothing of what a speaker says is proven; a crowd of strangers must not fill the memory.
@@ -150,7 +151,7 @@ export class Membership {
    */
   async admit(speaker: NodeIdentity, replaces: boolean): Promise<JoinAnswer> {
     if (speaker.newestVersion < this.askedVersion) {
-      throw new DcacheError('OVERLOADED', 'the cluster goes on to a newer version at this moment; ask again');
+      throw new DcacheError('OVERLOADED', 'the cluster version is being raised; try again');
     }
     this.admissions++;
     try {
@@ -164,21 +165,21 @@ export class Membership {
     const { members } = this.deps;
     const { nodeId, controlAddress, clientAddress, httpAddress, dataAddress, incarnation } = speaker;
     const { clusterId } = members;
-    if (clusterId === undefined) throw new DcacheError('NO_LEADER', 'the cluster is being founded; ask again');
+    if (clusterId === undefined) throw new DcacheError('NO_LEADER', 'the cluster is bootstrapping; try again');
     const namesakes = members.list.filter((member) => member.nodeId === nodeId);
     const own = namesakes.find(({ admittedIncarnation }) => admittedIncarnation === incarnation);
     if (own !== undefined) return { type: 'admitted', raftId: own.raftId, clusterId, founders: members.founders };
     if (namesakes.length === 0 && !members.expected.includes(nodeId)) {
       throw new DcacheError(
         'NOT_A_MEMBER',
-        `the cluster does not expect a node called ${nodeId}; run \`dcache cluster add ${nodeId}\` first`,
+        `the cluster does not expect a node named ${nodeId}; run \`dcache cluster add ${nodeId}\` first`,
       );
     }
     const alive = namesakes.find((member) => this.deps.connected().has(member.raftId));
     if (alive !== undefined || namesakes.some((member) => member.raftId === this.deps.raft.status().id)) {
       throw new DcacheError(
         'NODE_ID_IN_USE',
-        `a node called ${nodeId} is up; stop it first, or start this one with another --id`,
+        `a node named ${nodeId} is up; stop it first, or start this one with another --id`,
       );
     }
     const before = namesakes.at(-1);
@@ -202,10 +203,7 @@ export class Membership {
     const member = members.byNodeId(nodeId);
     if (member === undefined) {
       if (!isNodeId(nodeId) || !members.expected.includes(nodeId)) {
-        throw new DcacheError(
-          'NOT_A_MEMBER',
-          `the cluster has no node called ${nodeId}; see \`dcache cluster status\``,
-        );
+        throw new DcacheError('NOT_A_MEMBER', `the cluster has no node named ${nodeId}; see \`dcache cluster status\``);
       }
       this.proposeCommandOrThrow({ type: 'unexpect', nodeId });
       return this.waiters.until(() => !members.expected.includes(nodeId));
@@ -238,10 +236,10 @@ export class Membership {
     if (!this.deps.handOverLeadership()) {
       throw new DcacheError(
         'NOT_ENOUGH_NODES',
-        `${nodeId} leads, and no other voter is up to take over; start one first`,
+        `${nodeId} is the leader, and no other voter is up to replace it; start one first`,
       );
     }
-    throw new DcacheError('NO_LEADER', `${nodeId} leads and hands leadership over first; try again in a moment`);
+    throw new DcacheError('NO_LEADER', `${nodeId} is the leader and transfers leadership first; try again in a moment`);
   }
 
   async expect(nodeId: string): Promise<void> {
@@ -249,11 +247,11 @@ export class Membership {
     if (!isNodeId(nodeId)) {
       throw new DcacheError(
         'INVALID_ARGUMENT',
-        `"${nodeId}" is not a node id: lower-case letters, digits and dashes, 32 at most, a letter first`,
+        `"${nodeId}" is not a valid node id: use up to 32 lower-case letters, digits and dashes, starting with a letter`,
       );
     }
     if (members.byNodeId(nodeId) !== undefined) {
-      throw new DcacheError('INVALID_ARGUMENT', `${nodeId} is a member already; see \`dcache cluster status\``);
+      throw new DcacheError('INVALID_ARGUMENT', `${nodeId} is already a member; see \`dcache cluster status\``);
     }
     if (members.expected.includes(nodeId)) return;
     if (members.list.length + members.expected.length >= LIMITS.maxNodes) throw tooManyNodes();
@@ -315,7 +313,7 @@ export class Membership {
 
   private proposeChangeOrThrow(change: MembershipChange): void {
     if (this.observe().joint)
-      throw new DcacheError('OVERLOADED', 'another membership change is under way; try again in a moment');
+      throw new DcacheError('OVERLOADED', 'another membership change is in progress; try again in a moment');
     if (!this.proposeChange(change)) throw notProposed();
   }
 }
@@ -328,7 +326,9 @@ function notProposed(): DcacheError {
 function isElsewhere({ nodeId, controlAddress }: Member, from: string): DcacheError {
   return new DcacheError(
     'NODE_ID_IN_USE',
-    `${nodeId} is on record at ${controlAddress}, and this node comes from ${from} with an empty data folder: start it with --replace if it is to take the place of ${nodeId}, with the data folder of ${nodeId} if it has only moved, or with another --id`,
+    `${nodeId} is registered at ${controlAddress}, but this node connects from ${from} with an empty data ` +
+      `directory: start it with --replace to replace ${nodeId}, with the data directory of ${nodeId} if the ` +
+      'node has only moved, or with another --id',
   );
 }
 

@@ -74,7 +74,7 @@ export class NodeDrains {
 
   stop(): void {
     for (const { nodeId, reject } of this.waiting) {
-      reject(new DcacheError('NO_LEADER', `leadership moved on while ${nodeId} was handing over; try again`));
+      reject(new DcacheError('NO_LEADER', `the leader changed while ${nodeId} was being drained; try again`));
     }
     this.waiting = [];
   }
@@ -96,8 +96,12 @@ export class NodeDrains {
     const emptying = planEmptying(map(), monitor.observations(scheduler.nowMs()), nodeId);
     if (emptying === undefined || emptying.room >= emptying.places) return;
     const { places, room } = emptying;
-    const why = `${nodeId} has ${places} places in groups, and under their --max-memory the others have room for ${room} more`;
-    const ways = `add a node, raise their caps or delete values first; or stop ${nodeId} before, and one node less may fail`;
+    const why =
+      `${nodeId} holds ${places} shard positions, and under their --max-memory the other nodes have capacity ` +
+      `for ${room} more`;
+    const ways =
+      `add a node, raise the memory limits or delete keys first; or stop ${nodeId} before removing it, and the ` +
+      'cluster tolerates one failure fewer';
     throw new DcacheError('STORE_FULL', `${why}: ${ways}`);
   }
 
@@ -143,10 +147,12 @@ export class NodeDrains {
       .find((other) => other.nodeId === nodeId);
     if (member === undefined || !monitor.mayBeUp(nodeId, nowMs)) resolve();
     else if (isLeaveRefused(map(), observed, member)) {
-      const told = `without ${nodeId} fewer nodes would be left than it takes to serve, and it is up; start or add another one first`;
+      const told = `removing ${nodeId} would leave too few nodes to serve; start or add another node first`;
       reject(new DcacheError('NOT_ENOUGH_NODES', told));
     } else if (nowMs >= untilMs) {
-      const told = `${nodeId} is still needed after ${PATIENCE_MS / 1000} s and stays a member; try again when \`dcache cluster recover\` says that nothing is missing`;
+      const told =
+        `${nodeId} is still needed after ${PATIENCE_MS / 1000} s and remains a member; try again when \`dcache ` +
+        'cluster recover` reports that nothing is missing';
       reject(new DcacheError('DEADLINE_EXCEEDED', told));
     } else return false;
     return true;

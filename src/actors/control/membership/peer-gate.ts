@@ -38,7 +38,7 @@ export class PeerGate {
     if (this.members.wasRemoved(other.raftId)) {
       throw new DcacheError(
         'NOT_A_MEMBER',
-        `${other.nodeId} was removed from the cluster; stop it, and remove its data folder before it joins again`,
+        `${other.nodeId} was removed from the cluster; stop it, and remove its data directory before it joins again`,
       );
     }
     if (self.clusterId !== '') {
@@ -50,7 +50,8 @@ export class PeerGate {
     if (isStranger) {
       throw new DcacheError(
         'UNREACHABLE',
-        `${self.nodeId} is founding a cluster, and does not know ${other.nodeId} of cluster ${other.clusterId} as one of its founders`,
+        `${self.nodeId} is bootstrapping a cluster, and ${other.nodeId} of cluster ${other.clusterId} is not one ` +
+          'of its initial members',
       );
     }
     if (other.raftId !== 0) {
@@ -58,7 +59,8 @@ export class PeerGate {
     } else if (this.founding.has(other.nodeId)) {
       throw new DcacheError(
         'NO_LEADER',
-        `${other.nodeId} has taken part in founding this cluster and has lost its disk since; it joins when the cluster is founded`,
+        `${other.nodeId} helped to bootstrap this cluster and has since lost its disk; it joins once the ` +
+          'bootstrap completes',
       );
     }
   }

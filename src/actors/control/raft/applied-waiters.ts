@@ -30,7 +30,8 @@ export class AppliedWaiters {
       const stopTimer = this.scheduler.after(CHANGE_TIMEOUT_MS, () => {
         const error = new DcacheError(
           'DEADLINE_EXCEEDED',
-          `not in force after ${CHANGE_TIMEOUT_MS / 1000} s; it may still come into force, see \`dcache cluster status\``,
+          `the change was not applied within ${CHANGE_TIMEOUT_MS / 1000} s; it may still be applied, see \`dcache ` +
+            'cluster status`',
         );
         this.settle(waiter, () => reject(error));
       });
@@ -50,7 +51,7 @@ export class AppliedWaiters {
     for (const waiter of this.waiters) {
       const error = new DcacheError(
         'OUTCOME_UNKNOWN',
-        'leadership moved on before the change was in force; look at `dcache cluster status`, then try again',
+        'the leader changed before the change was applied; check `dcache cluster status`, then try again',
       );
       this.settle(waiter, () => waiter.reject(error));
     }

@@ -126,8 +126,11 @@ export class Checkpoints {
   get refusal(): DcacheError | undefined {
     const mayBeHandedOver = this.isHung && this.watchdog.waitedMs < REFUSING_PATIENCE * this.deps.rules.overdueMs;
     if (!this.isStuck || mayBeHandedOver) return undefined;
-    const what = `${this.deps.self.nodeId} cannot write to its disk (${this.failure ?? ''}); nothing is done`;
-    return new DcacheError('DISK_FULL', `${what}: mend that, or do without it: dcache cluster persist stop`);
+    const what = `${this.deps.self.nodeId} cannot write to its disk (${this.failure ?? ''}); the write was not applied`;
+    return new DcacheError(
+      'DISK_FULL',
+      `${what}: fix the disk, or persist only at shutdown: dcache cluster persist stop`,
+    );
   }
 
   /** Groups that this node is in sync in and that a power cut would take from it, though the setting says otherwise. */
@@ -392,7 +395,7 @@ export class Checkpoints {
   }
 
   private onWorking(): void {
-    if (this.failure !== undefined) this.deps.logger.info({}, 'the disk holds nothing up any more');
+    if (this.failure !== undefined) this.deps.logger.info({}, 'the disk no longer blocks writes');
     this.failure = undefined;
     this.isContinued = false;
     this.deps.onNews();

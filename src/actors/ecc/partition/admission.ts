@@ -65,13 +65,13 @@ export class Admission {
     const { bytes } = cost;
     if (this.hasSpaceFor(cost)) return 'now';
     if (bytes > this.deps.largestWriteBytes()) {
-      return this.refuse(bytes, 'more than the cap ever leaves for one value', 'split it over several keys');
+      return this.refuse(bytes, 'which is more than the limit allows for one value', 'split it over several keys');
     }
     memory.ask(bytes, nowMs);
     this.deps.onWaiting();
-    if (this.isFull(sinceMs, nowMs)) return this.refuse(bytes, 'and no memory is coming back');
+    if (this.isFull(sinceMs, nowMs)) return this.refuse(bytes, 'and no memory can be reclaimed');
     if (this.isImpatient(bytes, sinceMs, timeoutMs, nowMs))
-      return this.refuse(bytes, 'and not enough has come free in time');
+      return this.refuse(bytes, 'and not enough memory was reclaimed in time');
     return cost;
   }
 
@@ -124,8 +124,8 @@ export class Admission {
     this.deps.onRefused();
     return new DcacheError(
       'STORE_FULL',
-      `a node that would hold the value has no room for the ${bytes} bytes that it may cost under its --max-memory, ${why}: ` +
-        `raise --max-memory on all nodes, or ${other}`,
+      `a node that would hold the value has no free memory under its --max-memory for the ${bytes} bytes that ` +
+        `it may need, ${why}: raise --max-memory on all nodes, or ${other}`,
     );
   }
 

@@ -309,7 +309,10 @@ class UpkeepElsewhere {
       (error: unknown) => {
         this.isFetching = false;
         this.onFruitless(name);
-        logger.warn({ position, number, ...errorFields(error) }, 'no upkeep of a segment that is elsewhere now');
+        logger.warn(
+          { position, number, ...errorFields(error) },
+          'skipped maintenance of a segment that is no longer local',
+        );
       },
     );
   }

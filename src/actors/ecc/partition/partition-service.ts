@@ -259,7 +259,7 @@ export class PartitionService implements Serving {
   }
 
   giveUp(pending: PendingRequest): void {
-    const message = 'the primary of the key changed while the write was under way; it may or may not be done';
+    const message = 'the primary of the key changed while the write was in flight; it may or may not have been applied';
     if (pending.mayHaveApplied) pending.failed(new DcacheError('OUTCOME_UNKNOWN', message));
     else this.deps.giveBack(pending);
   }

@@ -38,14 +38,14 @@ export function comparisonFigures({ letter, report }: LabelledComparison): Figur
   return [
     memoryFigure(letter, report),
     ...(hasResident(report) ? [residentFigure(letter, report)] : []),
-    spreadFigure(letter, report, 'throughput', 'Throughput', 'answers a second', ({ perSecond }) => perSecond),
+    spreadFigure(letter, report, 'throughput', 'Throughput', 'ops/s', ({ perSecond }) => perSecond),
     spreadFigure(letter, report, 'p50', 'Median latency', 'ms', ({ p50Ms }) => p50Ms),
-    spreadFigure(letter, report, 'p99', '99th percentile of latency', 'ms', ({ p99Ms }) => p99Ms),
+    spreadFigure(letter, report, 'p99', 'p99 latency', 'ms', ({ p99Ms }) => p99Ms),
     spreadFigure(
       letter,
       report,
       'cpu',
-      'Processor time for an operation, servers only',
+      'CPU time per operation, servers only',
       'µs',
       ({ cpuMicrosPerOperation }) => cpuMicrosPerOperation,
     ),
@@ -56,15 +56,15 @@ function memoryFigure(letter: string, { systems }: CompareReport): Figure {
   const tolerance = ({ tolerates }: ComparedSystem): string => (tolerates === 0 ? 'none' : String(tolerates));
   return {
     id: `bytes${letter}`,
-    title: 'Memory for an entry',
+    title: 'Memory per entry',
     summary: `All processes together, by each system's own accounting. How many failures each tolerates is in brackets.`,
     chart: rowsOf(
       systems.map((system) => `${system.name} (${tolerance(system)})`),
-      'bytes for an entry',
+      'bytes per entry',
       systems.flatMap(({ bytesPerEntry }, row) => stacked(row, [{ series: 0, length: bytesPerEntry }])),
     ),
     table: {
-      head: ['system', 'tolerates', 'processes', 'bytes for an entry', 'resident growth'],
+      head: ['system', 'tolerates', 'processes', 'bytes per entry', 'resident growth'],
       rows: systems.map((system) => [
         system.name,
         tolerance(system),
@@ -118,7 +118,7 @@ function spreadFigure(
   return {
     id: `${id}${letter}`,
     title,
-    summary: 'Median of the rounds; the line goes from the least to the most of them.',
+    summary: 'Median of the rounds; the line spans their minimum and maximum.',
     chart: rowsOf(
       spreads.map(({ name }) => name),
       unit,

@@ -18,15 +18,17 @@ export function cpuFigure(runs: readonly LabelledRun[]): Figure {
   const figures = runs.map((run) => ({ run, cpu: cpuPerOperation(run.report) }));
   return {
     id: 'cpu',
-    title: 'Processor time for an operation',
-    summary: `${figures.map(({ run, cpu }) => `${run.letter}: ${present(cpu.nodes)} µs in the nodes, ${present(cpu.driver)} µs in the client.`).join(' ')} Nodes use some processor time without any requests, which weighs more when there are few.`,
+    title: 'CPU time per operation',
+    summary:
+      `${figures.map(({ run, cpu }) => `${run.letter}: ${present(cpu.nodes)} µs in the nodes, ${present(cpu.driver)} µs in the client.`).join(' ')} ` +
+      'Idle nodes also use CPU time, which weighs more at low request rates.',
     legend: [
       { label: 'all nodes together', look: { type: 'bar', series: NODES_SERIES } },
       { label: 'the client that sent the requests', look: { type: 'bar', series: DRIVER_SERIES } },
     ],
     chart: chartOf(figures),
     table: {
-      head: ['µs for an operation', 'all nodes', 'client', 'answers a second'],
+      head: ['µs per operation', 'all nodes', 'client', 'ops/s'],
       rows: figures.map(({ run, cpu }) => [
         runName(run),
         present(cpu.nodes),
@@ -69,7 +71,7 @@ function busyProcessors(samples: readonly { readonly atMs: number; readonly cpus
 function chartOf(figures: readonly { readonly run: LabelledRun; readonly cpu: CpuPerOperation }[]): RowChart {
   return {
     type: 'rows',
-    unit: 'µs for an operation',
+    unit: 'µs per operation',
     names: figures.map(({ run }) => shortName(run)),
     most: Math.max(...figures.map(({ cpu }) => (cpu.nodes ?? 0) + (cpu.driver ?? 0))),
     bars: figures.flatMap(({ cpu }, row) =>
@@ -83,5 +85,5 @@ function chartOf(figures: readonly { readonly run: LabelledRun; readonly cpu: Cp
 }
 
 function present(microseconds: number | null): string {
-  return microseconds === null ? 'not known' : amount(microseconds);
+  return microseconds === null ? 'unknown' : amount(microseconds);
 }

@@ -13,12 +13,12 @@ export function latencyFigure(runs: readonly LabelledRun[]): Figure {
   const open = runs.filter(({ report }) => report.load.type === 'open').map(({ letter }) => letter);
   const corrected =
     open.length === 0
-      ? 'Closed loop: clients wait while the cluster stalls, so stalls show less than users would feel.'
-      : `Latencies of ${open.join(', ')} count from when a request was due.`;
+      ? 'Closed loop: clients wait while the cluster stalls, so the latencies understate stalls.'
+      : `Latencies of ${open.join(', ')} are measured from each request's scheduled time.`;
   return {
     id: 'latency',
     title: 'Latency',
-    summary: `Read it as: 99% of requests were answered within the time shown at 99. ${corrected} ${runs.map(sentence).join(' ')}`,
+    summary: `99% of the requests completed within the latency shown at 99. ${corrected} ${runs.map(sentence).join(' ')}`,
     legend: runs.map((run) => ({ label: runName(run), look: { type: 'line', series: run.series } })),
     chart: chartOf(runs),
     table: {
@@ -42,7 +42,7 @@ export function latencyFigure(runs: readonly LabelledRun[]): Figure {
 
 function sentence({ letter, report }: LabelledRun): string {
   const { p50Ms, p99Ms, maxMs } = report.total.latency;
-  return `${letter}: half within ${amount(p50Ms)} ms, 99% within ${amount(p99Ms)} ms, the longest ${amount(maxMs)} ms.`;
+  return `${letter}: p50 ${amount(p50Ms)} ms, p99 ${amount(p99Ms)} ms, max ${amount(maxMs)} ms.`;
 }
 
 function chartOf(runs: readonly LabelledRun[]): LineChart {

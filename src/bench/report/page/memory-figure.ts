@@ -15,25 +15,25 @@ const MEANINGS: Readonly<Record<MemoryClass, string>> = {
   tail: 'tail: copies of the newest writes',
   index: 'index',
   dead: 'dead: overwritten, not yet cleaned',
-  other: 'other: open segments, tables, spare room',
+  other: 'other: open segments, tables, unused space',
 };
 
 export function memoryFigure(runs: readonly LabelledRun[]): Figure {
   return {
     id: 'memory',
-    title: 'Memory for an entry',
-    summary: `What all nodes together hold for one entry once loaded, by what it is for. ${runs.map(sentence).join(' ')}`,
+    title: 'Memory per entry',
+    summary: `Memory of all nodes for one entry after loading, by use. ${runs.map(sentence).join(' ')}`,
     legend: [
       ...CLASSES.map((name, series) => ({
         label: MEANINGS[name],
         look: { type: 'bar', series } as const,
       })),
-      { label: 'floor: what no code of these parameters can go below', look: { type: 'floor' } },
-      { label: 'full copies that bear as many failures', look: { type: 'copies' } },
+      { label: 'floor: the minimum for an erasure code with these parameters', look: { type: 'floor' } },
+      { label: 'full copies that tolerate as many failures', look: { type: 'copies' } },
     ],
     chart: chartOf(runs),
     table: {
-      head: ['bytes for an entry', 'total', ...CLASSES, 'floor', 'full copies', 'total after the run', 'resident'],
+      head: ['bytes per entry', 'total', ...CLASSES, 'floor', 'full copies', 'total after the run', 'resident'],
       rows: runs.map((run) => {
         const { memory, memoryAfter } = run.report;
         return [
@@ -45,7 +45,7 @@ export function memoryFigure(runs: readonly LabelledRun[]): Figure {
             memory.replicationBytes,
           ].map((bytes) => amount(each(memory, bytes))),
           amount(each(memoryAfter, memoryAfter.storeBytes)),
-          memory.residentBytes === null ? 'not known' : amount(each(memory, memory.residentBytes)),
+          memory.residentBytes === null ? 'unknown' : amount(each(memory, memory.residentBytes)),
         ];
       }),
     },
@@ -74,7 +74,7 @@ function chartOf(runs: readonly LabelledRun[]): RowChart {
   const ends = [...parts.flat().map(({ to }) => to), ...marks.map(({ at }) => at)];
   return {
     type: 'rows',
-    unit: 'bytes for an entry, all nodes together',
+    unit: 'bytes per entry, all nodes together',
     names: runs.map(shortName),
     most: Math.max(...ends),
     bars: parts.flat(),

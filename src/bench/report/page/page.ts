@@ -68,8 +68,9 @@ function sharedNote(files: readonly ReportFile[]): Markup {
   const which = shared === files.length ? '' : ` in ${shared} of the ${files.length} reports`;
   const words =
     shared === 0
-      ? 'Clients and servers ran on machines of their own.'
-      : `Clients and servers shared one machine${which}: they took processor time from each other. Compare the figures with each other, not with those of other machines.`;
+      ? 'Clients and servers ran on separate machines.'
+      : `Clients and servers shared one machine${which} and competed for CPU time. Compare the figures with each ` +
+        'other, not with those of other machines.';
   return markup`<p class="note">${words}</p>`;
 }
 
@@ -101,7 +102,7 @@ function renderOrigins(files: readonly ReportFile[]): Markup {
     'what',
     'began (UTC)',
     'machine',
-    'load at the beginning',
+    'load average at the start',
     'shared by clients and servers',
     'versions',
     'workload',
@@ -115,7 +116,7 @@ function whatOf(report: BenchReport): string {
 }
 
 function whatRun(report: RunReport): string {
-  const proxied = report.target.proxied ? ', through proxies for --cut, which costs time' : '';
+  const proxied = report.target.proxied ? ', through proxies for --cut, which add latency' : '';
   return `${describeRun(report)}, ${seconds(report.durationMs)} after ${seconds(report.warmUpMs)} of warm-up${proxied}`;
 }
 

@@ -18,9 +18,9 @@ type SpellType = keyof typeof SPELLS;
 
 const SPELLS = {
   down: { series: 1, meaning: 'killed, not yet restarted' },
-  refilling: { series: 0, meaning: 'restarted, until every node holds everything again' },
+  refilling: { series: 0, meaning: 'restarted, until fully redundant' },
   paused: { series: 4, meaning: 'paused' },
-  cut: { series: 3, meaning: 'cut off from one other node' },
+  cut: { series: 3, meaning: 'partitioned from one other node' },
 } as const;
 const SPELL_TYPES = ['down', 'refilling', 'paused', 'cut'] as const;
 
@@ -29,8 +29,9 @@ export function recoveryFigure(run: LabelledRun): Figure {
   const spells = spellsOf(report);
   const recoveries = report.recoveries.map(({ nodeId, restartedAtMs, wholeAtMs }) =>
     wholeAtMs === null
-      ? `${nodeId} did not hold everything again before the run was over.`
-      : `${nodeId} was restarted at ${seconds(restartedAtMs)}, and ${seconds(wholeAtMs - restartedAtMs)} later everything was whole again.`,
+      ? `${nodeId} had not finished its resync when the run ended.`
+      : `${nodeId} was restarted at ${seconds(restartedAtMs)}, and ${seconds(wholeAtMs - restartedAtMs)} later ` +
+        'the cluster was fully redundant again.',
   );
   const shown = SPELL_TYPES.filter((type) => spells.some((spell) => spell.type === type));
   return {
@@ -48,7 +49,7 @@ export function recoveryFigure(run: LabelledRun): Figure {
         nodeId,
         SPELLS[type].meaning,
         seconds(fromMs),
-        toMs === null ? 'the end, not over' : seconds(toMs),
+        toMs === null ? 'still ongoing at the end' : seconds(toMs),
         toMs === null ? '' : seconds(toMs - fromMs),
       ]),
     },
@@ -59,7 +60,7 @@ function chartOf(report: RunReport, spells: readonly Spell[]): RowChart {
   const names = [...new Set([...report.nodes, ...spells].map(({ nodeId }) => nodeId))];
   return {
     type: 'rows',
-    unit: 'seconds since the measured part began',
+    unit: 'seconds since the measurement began',
     names,
     most: report.durationMs / 1000,
     bars: spells.map(({ type, nodeId, fromMs, toMs }) => ({

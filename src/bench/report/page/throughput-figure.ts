@@ -12,7 +12,9 @@ const MOST_ROWS = 60;
 export function throughputFigure(run: LabelledRun): Figure {
   const { report } = run;
   const fails = report.timeline.some(({ failed }) => failed > 0);
-  const stall = `The longest time without an answer was ${amount(report.longestStallMs)} ms, from ${seconds(report.longestStallAtMs)} on (shaded).`;
+  const stall =
+    `The longest stall was ${amount(report.longestStallMs)} ms, starting at ` +
+    `${seconds(report.longestStallAtMs)} (shaded).`;
   const rows = summedUp(report);
   // By the time that is shown: what happened at 5.96 s is told as of 6.0 s, and looked for there.
   const rowOf = ({ atMs }: FaultRecord): Row | undefined =>
@@ -23,14 +25,16 @@ export function throughputFigure(run: LabelledRun): Figure {
   return {
     id: `throughput${run.letter}`,
     title: `Throughput over time, ${runName(run)}`,
-    summary: `${amount(report.total.perSecond)} answers a second on the whole. ${stall}${faults.length === 0 ? ' No faults were made.' : ` Faults: ${faults.join('; ')}.`}`,
+    summary:
+      `${amount(report.total.perSecond)} ops/s overall. ` +
+      `${stall}${faults.length === 0 ? ' No faults were injected.' : ` Faults: ${faults.join('; ')}.`}`,
     legend: [
-      { label: 'answered a second', look: { type: 'line', series: 0 } },
-      ...(fails ? [{ label: 'failed a second', look: { type: 'line', series: FAILED_SERIES } } as const] : []),
+      { label: 'completed ops/s', look: { type: 'line', series: 0 } },
+      ...(fails ? [{ label: 'failed ops/s', look: { type: 'line', series: FAILED_SERIES } } as const] : []),
     ],
     chart: chartOf(report, fails),
     table: {
-      head: ['from', 'answered a second', 'failed', 'p50 ms', 'p99 ms', 'longest ms', 'faults'],
+      head: ['from', 'completed ops/s', 'failed', 'p50 ms', 'p99 ms', 'max ms', 'faults'],
       rows: rows.map((window) => [
         seconds(window.atMs),
         amount((window.answered / window.lengthMs) * 1000),
@@ -59,8 +63,8 @@ function chartOf(report: RunReport, fails: boolean): LineChart {
   const from = report.longestStallAtMs / 1000;
   return {
     type: 'lines',
-    x: { unit: 'seconds since the measured part began', scale: 'linear', most: report.durationMs / 1000 },
-    y: { unit: 'a second', scale: 'linear' },
+    x: { unit: 'seconds since the measurement began', scale: 'linear', most: report.durationMs / 1000 },
+    y: { unit: 'ops/s', scale: 'linear' },
     lines: [{ label: 'answered', series: 0, points: steps(({ answered }) => answered) }, ...(fails ? [failed] : [])],
     shaded: { from, to: from + report.longestStallMs / 1000 },
     moments: report.faults.map(({ atMs }, i) => ({ at: atMs / 1000, label: String(i + 1) })),

@@ -23,7 +23,10 @@ const LEAST_ROUND_MS = 100;
 export default class BenchCompare extends BaseCommand {
   static override summary = 'Compare both modes with Redis, memcached and etcd, whichever are installed';
   static override description =
-    'Starts each of them on free ports of this machine, in temporary folders, loads the same keys, and lets them take turns under the same workload. Prints medians with their spread, and ratios where the rounds allow any. All systems bear m failures where they can: ecc mode is RS(k, m), raft mode and etcd have 2m + 1 nodes, Redis has m replicas and WAIT m.';
+    'Starts each system on free local ports with a temporary directory, loads the same keys, and runs the ' +
+    'same workload in interleaved rounds. Prints medians with their spread, and ratios where they are ' +
+    'significant. Each system tolerates m failures if it can: ecc mode is RS(k, m), raft mode and etcd have ' +
+    '2m + 1 nodes, and Redis has m replicas with WAIT m.';
   static override examples = [
     '<%= config.bin %> bench compare',
     '<%= config.bin %> bench compare --workload ycsb-b --keys 50000 --rounds 7 --output compare.json',
@@ -34,19 +37,24 @@ export default class BenchCompare extends BaseCommand {
     ...clientsFlag,
     ...codeFlags,
     rounds: Flags.integer({
-      description: `of each system; no ratio is told with fewer than ${MIN_ROUNDS}`,
+      description: `rounds per system; ratios need at least ${MIN_ROUNDS}`,
       env: 'DCACHE_ROUNDS',
       default: MIN_ROUNDS,
     }),
-    round: Flags.string({ description: 'length of one', env: 'DCACHE_ROUND', default: '3s', helpValue: 'TIME' }),
+    round: Flags.string({
+      description: 'duration of one round',
+      env: 'DCACHE_ROUND',
+      default: '3s',
+      helpValue: 'TIME',
+    }),
     'warm-up': Flags.string({
-      description: 'load on each system before its first round, which does not count: Node compiles what runs often',
+      description: 'unmeasured load on each system before its first round, so that the JIT compiler warms up',
       env: 'DCACHE_WARM_UP',
       default: '10s',
       helpValue: 'TIME',
     }),
     only: Flags.string({
-      description: `some of the systems: ${SYSTEMS.join(', ')}`,
+      description: `systems to compare: ${SYSTEMS.join(', ')}`,
       env: 'DCACHE_ONLY',
       helpValue: 'SYSTEM,...',
     }),
@@ -61,7 +69,7 @@ export default class BenchCompare extends BaseCommand {
   async run(): Promise<CompareReport> {
     const { flags } = await this.parse(BenchCompare);
     const { code } = resolveShape({ mode: 'ecc', k: flags.k, m: flags.m });
-    if (code === undefined) throw new DcacheError('INTERNAL', 'ecc mode has a code');
+    if (code === undefined) throw new DcacheError('INTERNAL', 'ecc mode has an erasure code');
     const roundMs = parseDuration('round', flags.round);
     if (roundMs < LEAST_ROUND_MS)
       throw new DcacheError('INVALID_ARGUMENT', `--round is ${flags.round}; it must be at least ${LEAST_ROUND_MS} ms`);
@@ -105,10 +113,10 @@ export default class BenchCompare extends BaseCommand {
     if (missing.length > 0 && only !== undefined)
       throw new DcacheError(
         'INVALID_ARGUMENT',
-        `not installed here: ${missing.join(', ')}; install what is missing, or leave it out of --only`,
+        `not installed: ${missing.join(', ')}; install what is missing, or remove it from --only`,
       );
     if (missing.length > 0 && !this.jsonEnabled())
-      process.stderr.write(`not installed here, and left out: ${missing.join(', ')}\n`);
+      process.stderr.write(`not installed, and skipped: ${missing.join(', ')}\n`);
     return wanted.filter((name) => !missing.includes(name));
   }
 }

@@ -14,21 +14,23 @@ export interface WrittenPage {
 }
 
 export default class BenchReport extends BaseCommand {
-  static override summary = 'Show reports of bench run and bench compare as one page with plots';
+  static override summary = 'Render reports of bench run and bench compare as one HTML page with plots';
   static override description =
-    'The page is one HTML file that loads nothing from anywhere: memory by class beside the floor and beside full copies, latencies, throughput over time with faults and the longest stall, recovery, processor time, and the ratios of comparisons. Several runs stand beside each other.';
+    'The page is one self-contained HTML file. It shows memory by class beside the theoretical floor and ' +
+    'full copies, latency, throughput over time with faults and the longest stall, recovery, CPU time, and ' +
+    'the ratios of comparisons. Several runs are shown side by side.';
   static override examples = [
     '<%= config.bin %> bench report run.json',
     '<%= config.bin %> bench report ecc.json raft.json compare.json --output report.html',
   ];
   static override strict = false;
   static override args = {
-    FILE: Args.string({ description: 'what bench run or bench compare has written with --output', required: true }),
+    FILE: Args.string({ description: 'reports written by bench run or bench compare with --output', required: true }),
   };
   static override flags = {
     output: Flags.string({
       char: 'o',
-      description: `write the page to this file [default: ${DEFAULT_OUTPUT}, or report-2.html and on where that is taken]`,
+      description: `write the page to this file [default: ${DEFAULT_OUTPUT}, or report-2.html and so on if that exists]`,
       env: 'DCACHE_OUTPUT',
       helpValue: 'FILE',
     }),

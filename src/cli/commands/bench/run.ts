@@ -20,9 +20,11 @@ const faultFlag = (description: string, helpValue: string) =>
   Flags.string({ description, helpValue, multiple: true, multipleNonGreedy: true, default: () => Promise.resolve([]) });
 
 export default class BenchRun extends BaseCommand {
-  static override summary = 'Measure a cluster under a workload, with faults on schedule if you like';
+  static override summary = 'Benchmark a cluster under a workload, optionally with scheduled faults';
   static override description =
-    'Against a running cluster, whose other keys are left alone, or with --spawn against one that is started for it and removed afterwards. Loads the keys, warms up, measures. --output keeps everything that was seen as JSON, for programs and for `bench report`.';
+    'Runs against an existing cluster, whose other keys are not touched, or with --spawn against a temporary ' +
+    'one. Loads the keys, warms up, and measures. --output saves all measurements as JSON, for scripts and ' +
+    'for `bench report`.';
   static override examples = [
     '<%= config.bin %> bench run --workload ycsb-b --clients 128',
     '<%= config.bin %> bench run --spawn ecc --k 3 --m 2 --workload forerunner-a --output ecc.json',
@@ -33,7 +35,7 @@ export default class BenchRun extends BaseCommand {
     ...workloadFlags,
     ...connectionFlags,
     spawn: Flags.string({
-      description: 'start a cluster of this mode for the run, on free ports of this machine',
+      description: 'start a temporary cluster in this mode, on free local ports',
       env: 'DCACHE_SPAWN',
       helpValue: 'ecc|raft',
     }),
@@ -42,44 +44,47 @@ export default class BenchRun extends BaseCommand {
     ...clientsFlag,
     rate: Flags.integer({
       description:
-        'open loop: so many requests a second whatever becomes of them; latencies count from when each was due',
+        'open loop: send this many requests per second regardless of replies; latency is measured from the scheduled time',
       env: 'DCACHE_RATE',
       helpValue: 'PER-SECOND',
     }),
     duration: Flags.string({
-      description: 'of the measured part',
+      description: 'duration of the measurement',
       env: 'DCACHE_DURATION',
       default: '30s',
       helpValue: 'TIME',
     }),
     'warm-up': Flags.string({
-      description: 'load before that, which does not count',
+      description: 'duration of the unmeasured load before the measurement',
       env: 'DCACHE_WARM_UP',
       default: '5s',
       helpValue: 'TIME',
     }),
     window: Flags.string({
-      description: 'figures over time are told for parts of this length [default: 1s]',
+      description: 'interval of the time series [default: 1s]',
       env: 'DCACHE_WINDOW',
       helpValue: 'TIME',
     }),
-    kill: faultFlag('with --spawn: end a node with kill -9; again for more', 'NODE@TIME'),
-    restart: faultFlag('with --spawn: start a killed node again', 'NODE@TIME'),
-    pause: faultFlag('with --spawn: stop a node for a while, as if its machine hung', 'NODE@TIME+TIME'),
-    cut: faultFlag('with --spawn: cut the network between two nodes for a while', 'NODE-NODE@TIME+TIME'),
+    kill: faultFlag('with --spawn: kill a node with kill -9; repeatable', 'NODE@TIME'),
+    restart: faultFlag('with --spawn: restart a killed node', 'NODE@TIME'),
+    pause: faultFlag('with --spawn: pause a node for a while, as if its machine hung', 'NODE@TIME+TIME'),
+    cut: faultFlag('with --spawn: partition two nodes from each other for a while', 'NODE-NODE@TIME+TIME'),
     output: Flags.string({
       char: 'o',
       description: 'write the report to this file',
       env: 'DCACHE_OUTPUT',
       helpValue: 'FILE',
     }),
-    keep: Flags.boolean({ description: 'leave the keys in a running cluster', env: 'DCACHE_KEEP' }),
+    keep: Flags.boolean({
+      description: 'do not delete the keys from an existing cluster afterwards',
+      env: 'DCACHE_KEEP',
+    }),
   };
 
   async run(): Promise<RunReport> {
     const { flags } = await this.parse(BenchRun);
     if (flags.spawn !== undefined && this.argv.some(isEndpoints))
-      throw new DcacheError('INVALID_ARGUMENT', '--endpoints and --spawn exclude each other');
+      throw new DcacheError('INVALID_ARGUMENT', '--endpoints and --spawn are mutually exclusive');
     const shape = this.shapeOf(flags);
     const durationMs = parseDuration('duration', flags.duration);
     const windowMs =
@@ -128,10 +133,7 @@ export default class BenchRun extends BaseCommand {
       return resolveShape({ mode: flags.spawn, nodes: flags.nodes, k: flags.k, m: flags.m });
     for (const flag of ['nodes', 'k', 'm'] as const) {
       if (flags[flag] !== undefined)
-        throw new DcacheError(
-          'INVALID_ARGUMENT',
-          `--${flag} is for a cluster that is started for the run; add --spawn`,
-        );
+        throw new DcacheError('INVALID_ARGUMENT', `--${flag} applies only to a temporary cluster; add --spawn`);
     }
     return undefined;
   }
@@ -145,7 +147,7 @@ export default class BenchRun extends BaseCommand {
     if (given !== undefined && shape === undefined)
       throw new DcacheError(
         'INVALID_ARGUMENT',
-        `--${given} is for nodes that this command has started, and it starts none; add --spawn`,
+        `--${given} applies only to nodes that this command starts; add --spawn`,
       );
     return planFaults(
       flags,
@@ -183,7 +185,8 @@ export default class BenchRun extends BaseCommand {
             onFault: (step) => progress.say(`${(step.atMs / 1000).toFixed(1)} s: ${describeStep(step)}`),
             onWhole: ({ nodeId, restartedAtMs, wholeAtMs }) =>
               progress.say(
-                `${((wholeAtMs ?? 0) / 1000).toFixed(1)} s: all is whole again, ${(((wholeAtMs ?? 0) - restartedAtMs) / 1000).toFixed(1)} s after the restart of ${nodeId}`,
+                `${((wholeAtMs ?? 0) / 1000).toFixed(1)} s: fully redundant again, ` +
+                  `${(((wholeAtMs ?? 0) - restartedAtMs) / 1000).toFixed(1)} s after the restart of ${nodeId}`,
               ),
           },
           signal,

@@ -7,11 +7,12 @@ import { aboutHost } from '../../../reports/status/start-command.js';
 import { joinCommand } from '../../hints/start-command.js';
 
 export default class ClusterAdd extends BaseCommand {
-  static override summary = 'Let a new node join the cluster';
+  static override summary = 'Allow a new node to join the cluster';
   static override description =
-    'The node then joins when it is started: it catches up as a learner and becomes a voter by itself. A member whose data folder is lost needs no `add`; it joins again under its old name.';
+    'The node joins when it is started: it catches up as a learner and is promoted to voter automatically. A ' +
+    'member that has lost its data directory needs no `add`; it rejoins under its old id.';
   static override examples = ['<%= config.bin %> cluster add n4'];
-  static override args = { node: Args.string({ description: 'name of the new node', required: true }) };
+  static override args = { node: Args.string({ description: 'id of the new node', required: true }) };
   static override flags = connectionFlags;
 
   async run(): Promise<object> {

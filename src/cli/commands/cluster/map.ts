@@ -3,9 +3,10 @@ import { fetchReport } from '../../report-source.js';
 import { mapTable } from '../../tables/map-table.js';
 
 export default class ClusterMap extends BaseCommand {
-  static override summary = 'Show which node holds which part of the data, and who leads it';
+  static override summary = 'Show the shard placement and the primary of each partition';
   static override description =
-    'ecc mode: the groups, their epochs, the node at each position, whether it is in sync, and the primary of each partition. The newest map that a node which is up has applied.';
+    'ecc mode only. Shows the groups, their epochs, the node at each shard position, whether it is in sync, ' +
+    'and the primary of each partition, from the newest map that a live node has applied.';
   static override examples = ['<%= config.bin %> cluster map', '<%= config.bin %> cluster map --json'];
   static override flags = connectionFlags;
 

@@ -10,11 +10,11 @@ import { BaseCommand, connectionFlags } from '../../base-command.js';
 import { fetchReport } from '../../report-source.js';
 
 const MEANINGS: Readonly<Record<string, string>> = {
-  stop: 'nodes write their values when they are stopped, and come back with them',
-  off: 'values are in memory only, and gone when all nodes are stopped',
-  everysec: 'values are flushed to disk once a second: a power cut undoes the last one at most',
-  always: 'every write is on disk before it is answered',
-  mixed: 'nodes have different settings; give one for all',
+  stop: 'nodes write their values to disk at shutdown and load them at startup',
+  off: 'values are in memory only, and are lost when all nodes stop',
+  everysec: 'values are flushed to disk once per second: a power failure loses at most the last second',
+  always: 'every write is on disk before it is acknowledged',
+  mixed: 'nodes have different settings; set one for the whole cluster',
 };
 
 const LOOK_AGAIN_MS = 200;
@@ -22,7 +22,8 @@ const LOOK_AGAIN_MS = 200;
 export default class ClusterPersist extends BaseCommand {
   static override summary = 'Show or change when nodes write their values to disk';
   static override description =
-    'For all nodes of ecc mode, at once and for good: from then on it counts instead of their --persist. With everysec and always it returns when all nodes that are up have their values on disk.';
+    'ecc mode only. The setting applies to all nodes immediately, is permanent, and overrides their ' +
+    '--persist. With everysec and always, the command returns when all live nodes have their values on disk.';
   static override examples = ['<%= config.bin %> cluster persist', '<%= config.bin %> cluster persist always'];
   static override args = { setting: Args.string({ description: PERSIST_CHOICE }) };
   static override flags = connectionFlags;
@@ -40,7 +41,7 @@ export default class ClusterPersist extends BaseCommand {
     const told = this.tell(new Set(settings).size > 1 ? 'mixed' : (settings[0] ?? 'always'));
     const unsaved = nodes.filter(({ ecc }) => (ecc?.persistence?.unsavedGroups ?? 0) > 0).map(({ nodeId }) => nodeId);
     if (unsaved.length > 0)
-      this.log(`this does not hold yet: some values are not on the disk of ${unsaved.join(', ')}`);
+      this.log(`the setting is not effective yet: some values are not on the disk of ${unsaved.join(', ')}`);
     return told;
   }
 
@@ -50,14 +51,14 @@ export default class ClusterPersist extends BaseCommand {
       const disks = report.nodes.flatMap(({ ecc }) => ecc?.persistence ?? []);
       if (disks.every((disk) => disk.persist === persist && disk.unsavedGroups === 0)) return;
       if (disks.some(({ failure }) => failure !== '')) {
-        throw new DcacheError('DISK_FULL', `it is set, but ${diskProblems(report).join('; ')}`);
+        throw new DcacheError('DISK_FULL', `the setting was changed, but ${diskProblems(report).join('; ')}`);
       }
       await sleep(LOOK_AGAIN_MS);
     }
   }
 
   private tell(persist: string): object {
-    this.log(`${persist}: ${MEANINGS[persist] ?? 'a setting of a later release'}`);
+    this.log(`${persist}: ${MEANINGS[persist] ?? 'a setting of a newer release'}`);
     return { persist };
   }
 }

@@ -26,11 +26,18 @@ const EXIT_CODES: Readonly<Record<Verdict, number>> = {
 };
 
 export default class ClusterRecover extends BaseCommand {
-  static override summary =
-    'Watch a cluster recover until everything is redundant again, and decide what it cannot decide by itself';
+  static override summary = 'Watch a cluster recover full redundancy, or accept a data loss';
   static override description = [
-    'Nodes that come back are refilled by themselves. This shows how far each one is, says which command starts a node that is down, and leaves when all nodes, or those that are named, have everything that they should. --explain says what is missing, what is being done about it, in which order and why, and leaves. When more nodes have lost what they held than the code can bear, somebody has to decide: --accept-data-loss says what can be kept, asks, and goes on without the rest.',
-    'Exit code 0: all is there; 3: not within --wait (0s: one look); 6: data are lost, and nobody has decided or acknowledged it yet. With --json one event a line: "progress" of a node (stage, percent, groups or entries done and in all, and in ecc mode bytes), "start-it-now" with a command, "re-admitted", "back", "lost", "unreachable", "explanation", and at the end "result" with its verdict (whole, loss or not-whole), the nodes that are missing, and a summary.',
+    'Nodes that return resync automatically. This command shows the progress of each node, prints the ' +
+      'command that starts a node that is down, and exits when all nodes, or the named ones, are in sync. ' +
+      '--explain prints what is missing, what is being done about it, in which order and why, and exits. When ' +
+      'more nodes have lost their data than the erasure code tolerates, an operator must decide: ' +
+      '--accept-data-loss shows what can be kept, asks for confirmation, and continues without the rest.',
+    'Exit code 0: fully redundant; 3: not within --wait (0s checks once); 6: data is lost, and the loss is ' +
+      'not yet accepted or acknowledged. With --json it prints one event per line: "progress" of a node ' +
+      '(stage, percent, groups or entries done and in total, and in ecc mode bytes), "start-it-now" with a ' +
+      'command, "re-admitted", "back", "lost", "unreachable", "explanation", and finally "result" with its ' +
+      'verdict (whole, loss or not-whole), the missing nodes, and a summary.',
   ].join('\n\n');
   static override examples = [
     '<%= config.bin %> cluster recover',
@@ -45,26 +52,26 @@ export default class ClusterRecover extends BaseCommand {
   static override flags = {
     ...connectionFlags,
     wait: Flags.string({
-      description: 'how long to watch, like 90s or 10m; 0s: one look',
+      description: 'how long to watch, like 90s or 10m; 0s checks once',
       env: 'DCACHE_WAIT',
       default: '10m',
       helpValue: 'TIME',
     }),
     explain: Flags.boolean({
-      description: 'say what is missing, what is being done, in which order and why',
+      description: 'explain what is missing, what is being done, in which order and why',
       env: 'DCACHE_EXPLAIN',
       exclusive: ['accept-data-loss', 'acknowledge-loss'],
     }),
     'accept-data-loss': Flags.boolean({
-      description: 'ecc mode: go on with what is left, having said what is lost',
+      description: 'ecc mode: show what is lost, then continue with the remaining data',
       env: 'DCACHE_ACCEPT_DATA_LOSS',
       exclusive: ['acknowledge-loss'],
     }),
     'acknowledge-loss': Flags.boolean({
-      description: 'ecc mode: the losses so far are known; status shows them no more',
+      description: 'ecc mode: acknowledge past data losses, so that status no longer shows them',
       env: 'DCACHE_ACKNOWLEDGE_LOSS',
     }),
-    yes: Flags.boolean({ char: 'y', description: 'do not ask', env: 'DCACHE_YES' }),
+    yes: Flags.boolean({ char: 'y', description: 'do not ask for confirmation', env: 'DCACHE_YES' }),
   };
 
   async run(): Promise<object> {
@@ -85,7 +92,7 @@ export default class ClusterRecover extends BaseCommand {
       this.log(describeExplanation(explanation));
       return { event: 'explanation', verdict, ...explanation };
     }
-    const sentence = last === undefined ? 'no node answers' : summary(last);
+    const sentence = last === undefined ? 'no node is reachable' : summary(last);
     const elapsedMs = Math.round(performance.now() - startedAtMs);
     this.advise(`${sentence}\n${inWords(watch, elapsedMs)}`);
     const missing = watch.missing.map(({ nodeId }) => nodeId);
@@ -148,7 +155,7 @@ export default class ClusterRecover extends BaseCommand {
       confirm: this.jsonEnabled() ? undefined : confirmWithOperator(),
       isConfirmed: flags.yes,
     });
-    if (result.losses.length > 0 && !result.accepted) throw new NegativeAnswer('nothing has been given up');
+    if (result.losses.length > 0 && !result.accepted) throw new NegativeAnswer('no data was discarded');
     return result;
   }
 }
@@ -157,10 +164,13 @@ function inWords({ verdict, missing }: RecoveryWatch, elapsedMs: number): string
   const names = missing.map(({ nodeId }) => nodeId).join(', ');
   switch (verdict) {
     case 'whole':
-      return 'everything is where it should be';
+      return 'the cluster is fully redundant';
     case 'loss':
-      return 'data are lost: see `dcache cluster recover --explain`';
+      return 'data is lost: see `dcache cluster recover --explain`';
     case 'not-whole':
-      return `${names === '' ? 'not everything is there' : `still missing: ${names}`} (after ${presentTime(elapsedMs)}); see \`dcache cluster recover --explain\``;
+      return (
+        `${names === '' ? 'not fully redundant' : `still missing: ${names}`} (after ${presentTime(elapsedMs)}); ` +
+        'see `dcache cluster recover --explain`'
+      );
   }
 }

@@ -9,15 +9,17 @@ import { serviceStateOf } from '../../../reports/status/cluster-state.js';
 import { successorsOf, partOf, placesLeft, takersOf } from '../../../reports/status/node-places.js';
 
 export default class ClusterRemove extends BaseCommand {
-  static override summary = 'Take a node out of the cluster for good';
+  static override summary = 'Remove a node from the cluster permanently';
   static override description =
-    'Works whether the node is up or not. In ecc mode a node that is up first hands over what it holds and leads, so that no request fails and nothing is missing meanwhile; one that the others could not do without, or have no room for, is refused. The others need one vote less from then on. Stop the node and remove its data folder afterwards.';
+    'The node may be up or down. In ecc mode a live node is drained first, so that no request fails and ' +
+    'redundancy is kept; the command fails if the other nodes cannot serve without it or lack the memory for ' +
+    'its shards. The Raft quorum shrinks accordingly. Stop the node and remove its data directory afterwards.';
   static override examples = ['<%= config.bin %> cluster remove n3'];
-  static override args = { node: Args.string({ description: 'name of the node', required: true }) };
+  static override args = { node: Args.string({ description: 'id of the node', required: true }) };
   static override flags = {
     ...connectionFlags,
     timeout: Flags.string({
-      description: 'how long it may take, like 30s, while nothing moves',
+      description: 'how long to wait without progress, like 30s',
       env: 'DCACHE_TIMEOUT',
       default: '15s',
       helpValue: 'TIME',
@@ -31,7 +33,10 @@ export default class ClusterRemove extends BaseCommand {
     const source = reportSource(flags);
     const before = await source.fetch();
     const { led, held } = partOf(before, node);
-    if (held > 0) this.advise(`${node} leaves ${held} groups and hands over the ${led} partitions that it leads ...`);
+    if (held > 0)
+      this.advise(
+        `${node} is leaving ${held} groups and handing over the ${led} partitions for which it is primary ...`,
+      );
     await this.untilRemoved(flags, node, source, before);
     this.advise(`${node} is no longer a member`);
     const after = await newestOf(source, before);
@@ -59,7 +64,7 @@ export default class ClusterRemove extends BaseCommand {
         if (isMember(before, node) && !isMember(now, node)) return;
         if (error.code !== 'DEADLINE_EXCEEDED' || progressOf(now, node) === progressOf(seen, node)) throw error;
         seen = now;
-        this.advise(`${node} still has ${placesLeft(now, node)} places ...`);
+        this.advise(`${node} still holds ${placesLeft(now, node)} shard positions ...`);
       }
     }
   }
@@ -89,18 +94,27 @@ function progressOf(report: ClusterReport, node: string): string {
 }
 
 function whatIsNext(before: ClusterReport, after: ClusterReport, node: string): string {
-  if (placesLeft(before, node) === 0) return 'it had no places in the groups: nothing has to be moved';
-  if (placesLeft(after, node) === 0) return 'its places have moved to others: nothing is missing';
+  if (placesLeft(before, node) === 0) return 'it held no shard positions: no data has to move';
+  if (placesLeft(after, node) === 0) return 'its shards have moved to other nodes: redundancy is intact';
   if (after.map !== undefined && serviceStateOf(after, after.map).type !== 'serving') {
-    return 'others are missing as well, so nobody takes its places: `dcache cluster recover --explain` says what to do next';
+    return (
+      'other nodes are down as well, so no node takes over its shards: `dcache cluster recover --explain` ' +
+      'shows what to do next'
+    );
   }
   const { nodes, withoutRoom } = successorsOf(after, node);
   if (withoutRoom > 0) {
-    return `${withoutRoom} of its places wait, since no node has room for them: start nodes with a larger --max-memory, or add one (\`dcache cluster add\`)`;
+    return (
+      `${withoutRoom} of its shard positions are unassigned, because no node has enough free memory: restart ` +
+      'nodes with a larger --max-memory, or add one (`dcache cluster add`)'
+    );
   }
   if (nodes.length > 0) {
     const [takes, isFar] = nodes.length === 1 ? ['takes', 'it is'] : ['take', 'they are'];
-    return `${nodes.join(', ')} ${takes} its places; \`dcache cluster recover\` shows how far ${isFar}`;
+    return `${nodes.join(', ')} ${takes} its shard positions; \`dcache cluster recover\` shows how far ${isFar}`;
   }
-  return 'nobody takes its places: one node less may fail until another one has joined (`dcache cluster add`)';
+  return (
+    'no node takes over its shards: the cluster tolerates one failure fewer until another node joins ' +
+    '(`dcache cluster add`)'
+  );
 }

@@ -11,9 +11,12 @@ import { presentTime } from '../../../base/amounts.js';
 const PERCENT = 100;
 
 export default class ClusterRestart extends BaseCommand {
-  static override summary = 'Restart nodes one at a time, without an interruption for clients';
+  static override summary = 'Do a rolling restart, without downtime for clients';
   static override description =
-    'Without names all nodes, the leader last. Each is restarted only when all others have everything that they should, and the next only when it has as well; refused when the cluster could not do without it. Nodes of `dcache cluster start`, and those with --supervised, restart by themselves; of others it says what to do now, and waits. With --json one event a line.';
+    'Without arguments it restarts all nodes, the leader last. A node is restarted only when all others are ' +
+    'in sync, and the next one only when it has caught up; the command fails if the cluster could not serve ' +
+    'without the node. Nodes of `dcache cluster start`, and nodes with --supervised, restart automatically; ' +
+    'for other nodes the command prints instructions and waits. With --json it prints one event per line.';
   static override examples = [
     '<%= config.bin %> cluster restart',
     '<%= config.bin %> cluster restart n3',
@@ -109,13 +112,13 @@ function describe(event: RestartEvent): string {
     case 'restarting':
       return `${node}: leaves`;
     case 'restart-it-now':
-      return `${node}: nobody would start it again, so restart it now:\n    ${event.commands.join('\n    ')}`;
+      return `${node}: it has no supervisor, so restart it now:\n    ${event.commands.join('\n    ')}`;
     case 'left':
-      return `${node}: has left after ${event.elapsedMs} ms, starts`;
+      return `${node}: stopped after ${event.elapsedMs} ms, starting`;
     case 'returning':
-      return `${node}: is up, ${event.done} of ${event.total} steps back in sync`;
+      return `${node}: up, ${event.done} of ${event.total} resync steps done`;
     case 'back':
-      return `${node}: is back, after ${(event.elapsedMs / 1000).toFixed(1)} s`;
+      return `${node}: back in sync after ${(event.elapsedMs / 1000).toFixed(1)} s`;
     default:
       return assertNever(event, 'restart event');
   }

@@ -13,9 +13,13 @@ import { scrubTable, totalOf, verdictOf, type ScrubbedNode } from '../../tables/
 const WHOLE = 1_000;
 
 export default class ClusterScrub extends BaseCommand {
-  static override summary = 'Check everything that the nodes hold, and mend what is wrong';
+  static override summary = 'Verify all data on the nodes, and repair corruption';
   static override description =
-    'ecc mode. Each node holds its segments against their checksums and its parity shards against the segments that are coded in them; what is wrong is rebuilt from the others. Nodes do the same by themselves, gently, every --scrub-interval. Exit code 0: all is right, or mended; 6: something could not be mended; 3: something could not be checked, or a node is not up. With --json an event a line.';
+    'ecc mode only. Each node verifies its segments against their checksums and its parity shards against ' +
+    'the segments that they encode; corrupt data is rebuilt from the other nodes. Nodes also scrub in the ' +
+    'background, throttled, every --scrub-interval. Exit code 0: all data is intact or repaired; 6: some ' +
+    'data could not be repaired; 3: some data could not be checked, or a node is down. With --json it prints ' +
+    'one event per line.';
   static override examples = ['<%= config.bin %> cluster scrub', '<%= config.bin %> cluster scrub --json'];
   static override flags = connectionFlags;
 
@@ -34,7 +38,7 @@ export default class ClusterScrub extends BaseCommand {
     };
     const scrubOne = async (node: NodeReport): Promise<ScrubbedNode> => {
       const { nodeId, up, clientAddress } = node;
-      if (!up) return { nodeId, problem: 'it is not up' };
+      if (!up) return { nodeId, problem: 'it is down' };
       try {
         const progress = await scrubNode(clientAddress, (soFar) => show(nodeId, soFar), dialer);
         this.tell({ event: 'done', node: nodeId, ...progress });

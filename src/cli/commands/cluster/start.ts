@@ -10,9 +10,11 @@ import { EXIT_DATA } from '../../../base/errors.js';
 import { standardWriter } from '../../../system/line-writer.js';
 
 export default class ClusterStart extends BaseCommand {
-  static override summary = 'Start a whole cluster on this machine and run it in the foreground';
+  static override summary = 'Start a local cluster and run it in the foreground';
   static override description =
-    'Starts one child process a node, their logs go to files in their data folders. Ctrl-C stops them together; the exit code is 6 if a node has not written its values. Another cluster on the same machine needs another --base-port, which all commands take, and has a data folder of its own.';
+    'Starts one child process per node, which logs to a file in its data directory. Ctrl-C stops all nodes ' +
+    'together; the exit code is 6 if a node failed to write its values. A second cluster on the same machine ' +
+    'needs another --base-port, which all commands accept, and gets its own data directory.';
   static override examples = [
     '<%= config.bin %> cluster start',
     '<%= config.bin %> cluster start --mode ecc --k 4 --m 2',
@@ -22,7 +24,7 @@ export default class ClusterStart extends BaseCommand {
   static override flags = {
     ...shapeFlags,
     'data-dir': Flags.string({
-      description: 'folder that holds the data folders of the nodes',
+      description: "parent directory of the nodes' data directories",
       env: 'DCACHE_DATA_DIR',
       default: '.dcache',
     }),

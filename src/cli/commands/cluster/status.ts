@@ -2,10 +2,11 @@ import { Flags } from '@oclif/core';
 import { asDcacheError, EXIT_DATA } from '../../../base/errors.js';
 import type { ClusterReport } from '../../../reports/cluster-report.js';
 import { BaseCommand, connectionFlags } from '../../base-command.js';
-import { isStdoutClosed, stdoutDrained } from '../../output/output.js';
+import { isStdoutClosed, terminalWidth } from '../../output/output.js';
 import { reaching } from '../../hints/connection-hints.js';
 import { reportSource, type ReportSource } from '../../report-source.js';
 import { faultToleranceOf, reportsLoss } from '../../../reports/status/cluster-state.js';
+import { healthOf } from '../../../reports/status/health.js';
 import { statusTable } from '../../tables/status-table.js';
 import { handleInterrupt } from '../../../system/stop-signals.js';
 
@@ -14,9 +15,11 @@ const WATCH_MS = 1_000;
 const CLEAR = '\u001b[2J\u001b[H';
 
 export default class ClusterStatus extends BaseCommand {
-  static override summary = 'Show the nodes of a cluster and whether it serves';
+  static override summary = 'Show the health of the cluster and its nodes';
   static override description =
-    'A terminal gets the columns that it has room for, with --wide all. With --watch again every second, until Ctrl-C; with --json one report a line. Exit code 6 while a group is lost, or a declared loss is not acknowledged.';
+    'The state is HEALTHY, DEGRADED or UNAVAILABLE. A terminal shows the columns that fit; --wide shows all. ' +
+    '--watch refreshes every second until Ctrl-C; with --json it prints one report per line. The exit code ' +
+    'is 6 while a group is lost or a declared loss is unacknowledged.';
   static override examples = [
     '<%= config.bin %> cluster status',
     '<%= config.bin %> cluster status --wide',
@@ -25,20 +28,20 @@ export default class ClusterStatus extends BaseCommand {
   ];
   static override flags = {
     ...connectionFlags,
-    wide: Flags.boolean({ description: 'show all columns, however narrow the terminal is', env: 'DCACHE_WIDE' }),
-    watch: Flags.boolean({ char: 'w', description: 'show it again every second', env: 'DCACHE_WATCH' }),
+    wide: Flags.boolean({ description: 'show all columns, regardless of the terminal width', env: 'DCACHE_WIDE' }),
+    watch: Flags.boolean({ char: 'w', description: 'refresh every second', env: 'DCACHE_WATCH' }),
   };
 
   async run(): Promise<object | undefined> {
     const { flags } = await this.parse(ClusterStatus);
     const source = reportSource(flags);
     const inWords = (report: ClusterReport): string =>
-      reaching(statusTable(report, flags.wide ? Infinity : stdoutDrained()));
+      reaching(statusTable(report, flags.wide ? Infinity : terminalWidth()));
     if (flags.watch) return this.watch(source, inWords);
     const report = await source.fetch();
     this.log(inWords(report));
     if (reportsLoss(report)) process.exitCode = EXIT_DATA;
-    return { ...report, ...faultToleranceOf(report) };
+    return toJson(report);
   }
 
   /** Until Ctrl-C, or until nobody reads it. A cluster that does not answer is part of the show. */
@@ -46,7 +49,7 @@ export default class ClusterStatus extends BaseCommand {
     handleInterrupt(() => process.exit(0));
     while (!isStdoutClosed()) {
       const shown = await source.fetch().then(
-        (report) => (this.jsonEnabled() ? JSON.stringify({ ...report, ...faultToleranceOf(report) }) : inWords(report)),
+        (report) => (this.jsonEnabled() ? JSON.stringify(toJson(report)) : inWords(report)),
         (error: unknown) => {
           const { code, message } = asDcacheError(error);
           return this.jsonEnabled() ? JSON.stringify({ error: { code, message } }) : reaching(message);
@@ -58,4 +61,8 @@ export default class ClusterStatus extends BaseCommand {
     }
     return undefined;
   }
+}
+
+function toJson(report: ClusterReport): object {
+  return { ...report, ...faultToleranceOf(report), health: healthOf(report) };
 }

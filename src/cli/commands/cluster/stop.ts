@@ -5,9 +5,11 @@ import { BaseCommand, connectionFlags } from '../../base-command.js';
 import { fetchReport } from '../../report-source.js';
 
 export default class ClusterStop extends BaseCommand {
-  static override summary = 'Stop all nodes together, so that they come back with their values';
+  static override summary = 'Stop all nodes together, so that they restart with their values';
   static override description =
-    'No node hands anything over, so in ecc mode the values are back even if m disks are not. It returns when all nodes have begun to stop; each then writes its values and ends with exit code 0. Where something starts them again whenever they end, stop them with that instead.';
+    'The nodes skip the handover, so in ecc mode the values survive even if m disks do not. The command ' +
+    'returns when all nodes have begun to stop; each then writes its values and exits with code 0. If a ' +
+    'supervisor restarts the nodes on every exit, stop them through the supervisor instead.';
   static override examples = ['<%= config.bin %> cluster stop'];
   static override flags = connectionFlags;
 
@@ -20,11 +22,12 @@ export default class ClusterStop extends BaseCommand {
     const stopping = nodes.map(({ nodeId }) => nodeId).filter((nodeId) => !unreached.includes(nodeId));
     const running = nodes.filter(({ nodeId, up }) => up && unreached.includes(nodeId)).map(({ nodeId }) => nodeId);
     const writes = nodes.some(({ ecc }) => (ecc?.persistence?.persist ?? 'off') !== 'off');
-    this.log(
-      `stopping: ${stopping.join(', ')}${writes ? '; each writes its values, and its process ends when it has' : ''}`,
-    );
+    this.log(`stopping: ${stopping.join(', ')}${writes ? '; each node exits after writing its values' : ''}`);
     if (running.length > 0) {
-      throw new DcacheError('UNREACHABLE', `no answer from ${running.join(', ')}: stop what still runs with SIGTERM`);
+      throw new DcacheError(
+        'UNREACHABLE',
+        `no reply from ${running.join(', ')}: stop any node that is still running with SIGTERM`,
+      );
     }
     return { stopping, down: unreached };
   }

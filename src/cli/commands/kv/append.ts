@@ -5,16 +5,17 @@ import { fileFlag, keyArg } from '../../flags/kv-flags.js';
 import { pipedNote, readValue } from '../../flags/read-value.js';
 
 export default class KvAppend extends BaseCommand {
-  static override summary = 'Add bytes at the end of a value';
+  static override summary = 'Append bytes to a value';
   static override description =
-    'A missing key counts as empty. What is added is an argument, a file, or stdin. Prints the length of the value in bytes.';
+    'A missing key counts as empty. The data comes from an argument, a file, or stdin. Prints the new length ' +
+    'of the value in bytes.';
   static override examples = [
     '<%= config.bin %> kv append log "one more line"',
     'tail -1 access.log | <%= config.bin %> kv append log',
   ];
   static override args = {
     ...keyArg,
-    value: Args.string({ description: 'what to add; left out: --file or stdin' }),
+    value: Args.string({ description: 'data to append; if omitted, --file or stdin' }),
   };
   static override flags = { ...connectionFlags, ...fileFlag };
 

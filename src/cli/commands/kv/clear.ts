@@ -14,12 +14,13 @@ const BATCH_KEYS = 1_000;
 export default class KvClear extends BaseCommand {
   static override summary = 'Delete all keys, or those with a prefix';
   static override description =
-    'Says how many there are and asks first; where nobody can be asked, --yes has to say it. Keys that are set meanwhile may stay.';
+    'Shows the number of keys and asks for confirmation; without a terminal, --yes is required. Keys that ' +
+    'are written during the deletion may remain.';
   static override examples = ['<%= config.bin %> kv clear', '<%= config.bin %> kv clear session: --yes'];
   static override args = prefixArg;
   static override flags = {
     ...connectionFlags,
-    yes: Flags.boolean({ char: 'y', description: 'do not ask' }),
+    yes: Flags.boolean({ char: 'y', description: 'do not ask for confirmation' }),
   };
 
   async run(): Promise<object> {
@@ -27,20 +28,17 @@ export default class KvClear extends BaseCommand {
     if (args.prefix === '') {
       throw new DcacheError(
         'INVALID_ARGUMENT',
-        'the prefix is empty, like a variable that is not set; every key is meant when it is left out',
+        'the prefix is empty, perhaps from an unset variable; omit it to delete all keys',
       );
     }
     const prefix = args.prefix && typedKey(args.prefix);
     const ask = flags.yes ? undefined : confirmWithOperator();
     if (!flags.yes && (ask === undefined || this.jsonEnabled())) {
-      throw new DcacheError(
-        'INVALID_ARGUMENT',
-        'nobody can be asked here: say with --yes that the keys are to be deleted',
-      );
+      throw new DcacheError('INVALID_ARGUMENT', 'there is no terminal to confirm on: pass --yes to delete the keys');
     }
     return withClient(flags, async (client) => {
       const count = prefix === undefined ? await client.count() : await countKeys(client, prefix);
-      if (count === 0) throw new NegativeAnswer(patternHint(args.prefix) ?? 'there is no such key');
+      if (count === 0) throw new NegativeAnswer(patternHint(args.prefix) ?? 'no keys match');
       const keys = `${count} ${count === 1 ? 'key' : 'keys'}${args.prefix === undefined ? '' : ` that begin with ${args.prefix}`}`;
       if (ask !== undefined && !(await ask(`Delete ${keys}?`))) throw new NegativeAnswer('nothing was deleted');
       const progress = await startProgress(count, !this.jsonEnabled());

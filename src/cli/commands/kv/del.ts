@@ -7,8 +7,7 @@ import { keyArg } from '../../flags/kv-flags.js';
 
 export default class KvDel extends BaseCommand {
   static override summary = 'Delete keys';
-  static override description =
-    'A key that does not exist is exit code 1; of several keys, when none of them exists. Each key is deleted for itself.';
+  static override description = 'The exit code is 1 if none of the keys exists. Deleting several keys is not atomic.';
   static override examples = [
     '<%= config.bin %> kv del fruit',
     '<%= config.bin %> kv del fruit nut',
@@ -31,13 +30,13 @@ export default class KvDel extends BaseCommand {
     const ifVersion = flags['if-version'];
     if (keys.length > 1) {
       if (ifVersion !== undefined) {
-        throw new DcacheError('INVALID_ARGUMENT', '--if-version is about one key; delete the keys one by one');
+        throw new DcacheError('INVALID_ARGUMENT', '--if-version applies to one key; delete the keys one by one');
       }
       return this.deleteAll(keys, flags);
     }
     const deleted = await withClient(flags, (client) => client.delete(typedKey(args.key), { ifVersion }));
     if (!deleted) {
-      const also = ifVersion === undefined ? '' : `, or not of version ${ifVersion}`;
+      const also = ifVersion === undefined ? '' : `, or its version is not ${ifVersion}`;
       throw new NegativeAnswer(`no such key: ${args.key}${also}`);
     }
     this.log('OK');

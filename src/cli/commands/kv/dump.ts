@@ -14,9 +14,11 @@ import { writeJsonLine } from '../../records/record.js';
 const WRITE_CHARACTERS = 64 * 1024;
 
 export default class KvDump extends BaseCommand {
-  static override summary = 'Write keys and values as JSON lines';
+  static override summary = 'Export keys and values as JSON lines';
   static override description =
-    '`kv load` reads them again. Keys of the databases 1 to 15 of Redis clients are there as well, with a field `db`. A key that is set or deleted meanwhile may be there or not: a dump is no picture of one moment.';
+    '`kv load` imports the output. Keys in the Redis databases 1 to 15 are included, with a `db` field. The ' +
+    'dump is not a point-in-time snapshot: a key that is written or deleted during the dump may or may not ' +
+    'be included.';
   static override examples = [
     '<%= config.bin %> kv dump > all.jsonl',
     '<%= config.bin %> kv dump user: --output users.jsonl',
@@ -26,7 +28,7 @@ export default class KvDump extends BaseCommand {
     ...connectionFlags,
     output: Flags.file({
       char: 'o',
-      description: 'write to this file, not to stdout; it is replaced only if the dump succeeds',
+      description: 'write to this file instead of stdout; it is replaced only if the dump succeeds',
       env: 'DCACHE_OUTPUT',
     }),
   };
@@ -34,7 +36,10 @@ export default class KvDump extends BaseCommand {
   async run(): Promise<object> {
     const { args, flags } = await this.parse(KvDump);
     if (this.jsonEnabled() && flags.output === undefined) {
-      throw new DcacheError('INVALID_ARGUMENT', 'the lines are JSON already; with --json, name a file with --output');
+      throw new DcacheError(
+        'INVALID_ARGUMENT',
+        'the lines are already JSON; with --json, specify a file with --output',
+      );
     }
     const file = flags.output === undefined ? undefined : new OutputFile(flags.output);
     try {

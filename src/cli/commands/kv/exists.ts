@@ -4,8 +4,8 @@ import { NegativeAnswer } from '../../failure.js';
 import { keyArg } from '../../flags/kv-flags.js';
 
 export default class KvExists extends BaseCommand {
-  static override summary = 'Say whether a key exists';
-  static override description = 'Prints yes; a key that does not exist is exit code 1.';
+  static override summary = 'Check whether a key exists';
+  static override description = 'Prints yes. The exit code is 1 if the key does not exist.';
   static override examples = ['<%= config.bin %> kv exists fruit'];
   static override args = keyArg;
   static override flags = connectionFlags;

@@ -9,7 +9,8 @@ import { readableTtl, printValue } from '../../tables/values.js';
 export default class KvGet extends BaseCommand {
   static override summary = 'Print the value of a key';
   static override description =
-    'The read is linearizable. A missing key is exit code 1. To a file or another program go the bytes that were stored and no more; a terminal gets a line end.';
+    'The read is linearizable. The exit code is 1 if the key does not exist. A file or pipe receives exactly ' +
+    'the stored bytes; a terminal also gets a newline.';
   static override examples = [
     '<%= config.bin %> kv get fruit',
     '<%= config.bin %> kv get photo > photo.jpg',
@@ -22,15 +23,15 @@ export default class KvGet extends BaseCommand {
     ...connectionFlags,
     output: Flags.file({
       char: 'o',
-      description: 'write the value to this file, exactly, instead of printing it',
+      description: 'write the exact value to this file instead of printing it',
       env: 'DCACHE_OUTPUT',
     }),
     delete: Flags.boolean({
-      description: 'delete the key as well: of several who do so, one gets the value',
+      description: 'delete the key atomically with the read: of concurrent callers, one gets the value',
       exclusive: ['meta'],
       env: 'DCACHE_DELETE',
     }),
-    meta: Flags.boolean({ description: 'also show version, length and time to live', env: 'DCACHE_META' }),
+    meta: Flags.boolean({ description: 'also show the version, length and TTL', env: 'DCACHE_META' }),
   };
 
   async run(): Promise<object> {
@@ -46,7 +47,7 @@ export default class KvGet extends BaseCommand {
     const { value, version } = found;
     this.show(args.key, value, flags.output);
     if (state !== undefined) {
-      const lives = state.ttlMs === null ? 'lives for ever' : `${readableTtl(state.ttlMs)} to live`;
+      const lives = state.ttlMs === null ? 'no TTL' : `TTL ${readableTtl(state.ttlMs)}`;
       this.logToStderr(`version ${version}, ${value.length} bytes, ${lives}`);
     }
     const meta = state && { valueBytes: value.length, ttlMs: state.ttlMs };

@@ -15,15 +15,17 @@ function notNumber(error: unknown, value: Buffer | undefined, isWhole: boolean):
   const shown = value.length > MAX_SHOWN_BYTES ? `begins with ${text}` : `is ${text}`;
   return new DcacheError(
     error.code,
-    `the value ${shown}, not a ${isWhole ? 'whole number' : 'number'}; nothing was changed`,
+    `the value ${shown}, not ${isWhole ? 'an integer' : 'a number'}; nothing was changed`,
     { cause: error },
   );
 }
 
 export default class KvIncr extends BaseCommand {
-  static override summary = 'Add to a number';
+  static override summary = 'Increment a number';
   static override description =
-    'The value is a decimal 64-bit integer, or with a fraction like 0.5 any decimal number, which is added exactly; a missing key counts as 0. Prints the new value. To subtract, put -- before a negative number. With --json the value is text, since JSON has no 64-bit integers.';
+    'The value is a decimal 64-bit integer. With a fractional amount like 0.5 it may be any decimal number, ' +
+    'and the addition is exact. A missing key counts as 0. Prints the new value. To subtract, put -- before ' +
+    'a negative number. With --json the value is a string, because JSON has no 64-bit integers.';
   static override examples = [
     '<%= config.bin %> kv incr visits',
     '<%= config.bin %> kv incr visits 10',
@@ -32,7 +34,7 @@ export default class KvIncr extends BaseCommand {
   ];
   static override args = {
     ...keyArg,
-    by: Args.string({ description: 'how much to add', default: '1' }),
+    by: Args.string({ description: 'amount to add', default: '1' }),
   };
   static override flags = connectionFlags;
 

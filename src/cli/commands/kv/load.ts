@@ -16,12 +16,22 @@ import { RedisSource } from '../../redis-source/redis-source.js';
 import { fetchReport } from '../../report-source.js';
 
 export default class KvLoad extends BaseCommand {
-  static override summary = 'Set the keys of files, or of a running Redis';
-  static override description = `A file has JSON lines, as \`kv dump\` writes them: {"key": "fruit", "value": "cherry"} or {"key": "cart:7", "hash": {"apples": "2"}}, with keyBase64 and valueBase64 for what is no text, db for a database of Redis clients other than 0, and ttlMs if the key is to end (or ttlSeconds, or ttl with a unit, like 12h). Or it is a JSON array of these, an object like {"fruit": "cherry"}, or a table with a first row key,value or key,value,ttlMs, between commas, semicolons, tabs or bars. YAML, .env and .properties are known by their names. UTF-8 and UTF-16 are read as they are; other encodings have to be named. Of a key that is there several times the last value counts. A line that cannot be read ends the work; what stands before it is loaded.
-
-Exports of a Redis are loaded if they are JSON of redis-dump or rdb-tools, those of memcached if memcached-tool has written them.
-
-Of a Redis or Valkey, or of another dcache at its Redis port, all keys but those of modules are copied, each into its database, with the times that they have left, or those of a whole Redis Cluster: redis://[[user]:password@]host[:port][/database], rediss:// for TLS. With a number only that database is copied, into database 0. The password can also be in REDISCLI_AUTH, where no list of processes shows it. Other types are counted and left out. The Redis goes on serving; what is written there meanwhile may be copied or not.`;
+  static override summary = 'Import keys from files or from a running Redis';
+  static override description =
+    'A file contains JSON lines as `kv dump` writes them: {"key": "fruit", "value": "cherry"} or {"key": ' +
+    '"cart:7", "hash": {"apples": "2"}}, with keyBase64 and valueBase64 for binary data, db for a Redis ' +
+    'database other than 0, and ttlMs for a TTL (or ttlSeconds, or ttl with a unit, like 12h). It may also ' +
+    'be a JSON array of such records, an object like {"fruit": "cherry"}, or a table with the header ' +
+    'key,value or key,value,ttlMs, separated by commas, semicolons, tabs or bars. YAML, .env and .properties ' +
+    'files are recognized by their names. UTF-8 and UTF-16 are detected; other encodings need --encoding. If ' +
+    'a key occurs several times, the last value wins. A malformed line stops the import; the lines before it ' +
+    'are loaded.\n\nRedis exports must be JSON from redis-dump or rdb-tools, and memcached exports must come ' +
+    'from memcached-tool.\n\nFrom a Redis, a Valkey, a whole Redis Cluster or the Redis port of another ' +
+    'dcache, all keys except module types are copied, each into its database and with its remaining TTL: ' +
+    'redis://[[user]:password@]host[:port][/database], or rediss:// for TLS. With a database number, only ' +
+    'that database is copied, into database 0. The password can also be in REDISCLI_AUTH, which keeps it out ' +
+    'of the process list. Other types are counted and skipped. The source keeps serving; writes during the ' +
+    'import may or may not be copied.';
   static override examples = [
     '<%= config.bin %> kv load fruit.jsonl',
     '<%= config.bin %> kv load fruit.csv nuts.csv --ttl 1h',
@@ -29,7 +39,7 @@ Of a Redis or Valkey, or of another dcache at its Redis port, all keys but those
     '<%= config.bin %> kv load redis://10.0.0.9:6379',
   ];
   static override args = {
-    file: Args.string({ description: 'a file or several, - for stdin, or redis://host:port', required: true }),
+    file: Args.string({ description: 'one or more files, - for stdin, or redis://host:port', required: true }),
   };
   static override strict = false;
   static override flags = {
@@ -37,11 +47,11 @@ Of a Redis or Valkey, or of another dcache at its Redis port, all keys but those
     ...ttlFlag,
     format: Flags.option({
       options: FORMATS,
-      description: 'of a file; left out: what it looks like',
+      description: 'file format; detected if omitted',
       env: 'DCACHE_FORMAT',
     })(),
     encoding: Flags.string({
-      description: 'of a file that is not UTF-8, like windows-1252, latin1 or shift_jis',
+      description: 'encoding of a file that is not UTF-8, like windows-1252, latin1 or shift_jis',
       env: 'DCACHE_ENCODING',
       helpValue: 'NAME',
     }),
@@ -58,7 +68,7 @@ Of a Redis or Valkey, or of another dcache at its Redis port, all keys but those
       const known = knownDatabases(batches, flags);
       const { loaded, expired } = await withClient(flags, (client) => setRecords(client, known, ttlMs, progress));
       if (expired > 0)
-        notes.push(`${expired} ${expired === 1 ? 'key has' : 'keys have'} expired since the dump: left out`);
+        notes.push(`${expired} ${expired === 1 ? 'key has' : 'keys have'} expired since the dump: skipped`);
       const seconds = (performance.now() - startedAtMs) / 1000;
       this.log(`${loaded} ${loaded === 1 ? 'key' : 'keys'} set in ${seconds.toFixed(1)} s`);
       for (const note of notes) this.logToStderr(note);
@@ -73,7 +83,7 @@ Of a Redis or Valkey, or of another dcache at its Redis port, all keys but those
       return load(batches, Number.isNaN(total) ? undefined : total);
     }
     if (sources.length > 1)
-      throw new DcacheError('INVALID_ARGUMENT', 'a running Redis is loaded by itself; name nothing beside it');
+      throw new DcacheError('INVALID_ARGUMENT', 'a running Redis must be the only source; remove the other arguments');
 
     const address = parseRedisAddress(url, process.env.REDISCLI_AUTH);
     const source = await openOther(address, flags);
@@ -117,14 +127,15 @@ async function* knownDatabases(batches: AsyncIterable<RecordBatch>, flags: Conne
   for await (const batch of batches) {
     if (!isKnown && batch.records.some(({ key }) => databaseOf(key) > 0)) {
       isKnown = (await fetchReport(flags)).clusterVersion >= DATABASES_CLUSTER_VERSION;
-      if (!isKnown) throw new DcacheError('INVALID_ARGUMENT', `there are keys of other databases than 0: ${NOT_YET}`);
+      if (!isKnown) throw new DcacheError('INVALID_ARGUMENT', `there are keys in databases other than 0: ${NOT_YET}`);
     }
     yield batch;
   }
 }
 
 const NOT_YET =
-  'these need release 0.3.0 on all nodes. `dcache cluster status` names those that are older; of a Redis, database 0 alone is loaded with /0 behind the address';
+  'these need release 0.3.0 on all nodes. `dcache cluster status` lists the older nodes; to load only ' +
+  'database 0 of a Redis, append /0 to its address';
 
 /** Throws INVALID_ARGUMENT where it is the cluster that is to be loaded: what others write meanwhile would be undone. */
 async function openOther(address: RedisAddress, flags: Connection): Promise<RedisSource> {
@@ -134,7 +145,7 @@ async function openOther(address: RedisAddress, flags: Connection): Promise<Redi
     if (cluster === undefined || cluster !== (await fetchReport(flags)).clusterId) return source;
     throw new DcacheError(
       'INVALID_ARGUMENT',
-      'the address is one of the cluster itself; name the other one that is to be loaded with --endpoints',
+      'the source address belongs to the target cluster; specify a different target with --endpoints',
     );
   } catch (error) {
     source.close();
@@ -158,7 +169,7 @@ async function sizeOf(path: string): Promise<number | undefined> {
     return (await stat(path)).size;
   } catch (error) {
     const problem = /:\d+$/.test(path)
-      ? 'there is no such file; a Redis is written redis://host:port'
+      ? 'there is no such file; write a Redis address as redis://host:port'
       : `${path} cannot be read: ${reasonOf(error)}`;
     throw new DcacheError('INVALID_ARGUMENT', problem, { cause: error });
   }

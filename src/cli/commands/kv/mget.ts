@@ -5,7 +5,9 @@ import { keyArg } from '../../flags/kv-flags.js';
 export default class KvMget extends BaseCommand {
   static override summary = 'Print the values of several keys';
   static override description =
-    'One line a key: the key, a tab, the value. Behind a key that does not exist nothing stands, and stderr names it. Values with line breaks, tabs or binary data are shown as base64. Each key is read for itself.';
+    'Prints one line per key: the key, a tab, and the value. A missing key has no value and is reported on ' +
+    'stderr. Values with line breaks, tabs or binary data are shown as base64. Reading several keys is not ' +
+    'atomic.';
   static override examples = ['<%= config.bin %> kv mget fruit nut', '<%= config.bin %> kv mget fruit nut --json'];
   static override args = keyArg;
   static override strict = false;

@@ -5,7 +5,8 @@ import { parseEntry, ttlFlag, ttlOf } from '../../flags/kv-flags.js';
 export default class KvMset extends BaseCommand {
   static override summary = 'Set several keys';
   static override description =
-    'Each key is set for itself: others may see some of them set and some not yet. When one fails, the message says so and the others are set.';
+    'The command is not atomic: other clients may see only some of the keys set. If one key fails, the error ' +
+    'names it and the other keys are still set.';
   static override examples = [
     '<%= config.bin %> kv mset fruit=cherry nut=hazel',
     '<%= config.bin %> kv mset a=1 b=2 --ttl 1h',

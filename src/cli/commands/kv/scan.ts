@@ -11,7 +11,9 @@ import { presentCollection } from '../../records/collections.js';
 export default class KvScan extends BaseCommand {
   static override summary = 'List keys, with --values also their values';
   static override description =
-    'One line a key, in no particular order; with --values a tab and the value behind it. Keys and values with line breaks, tabs or binary data are shown as base64, hashes as JSON, and other commands take such keys as they stand here. `kv dump` writes the same for programs.';
+    'Prints one line per key, in no particular order; --values adds a tab and the value. Keys and values ' +
+    'with line breaks, tabs or binary data are shown as base64, and hashes as JSON; other commands accept ' +
+    'keys in this form. For machine-readable output, use `kv dump`.';
   static override examples = [
     '<%= config.bin %> kv scan',
     '<%= config.bin %> kv scan user: --values',

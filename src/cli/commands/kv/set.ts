@@ -9,7 +9,9 @@ import { printValue } from '../../tables/values.js';
 export default class KvSet extends BaseCommand {
   static override summary = 'Set a key to a value';
   static override description =
-    'The value is an argument, a file, or stdin; from a file and stdin it is taken exactly. Nothing on stdin is no value: an empty one is written "". Prints OK once it is stored. A condition that does not hold is exit code 1.';
+    'The value comes from an argument, a file, or stdin; a file and stdin are stored byte for byte. Empty ' +
+    'stdin is an error: write an empty value as "". Prints OK once the value is stored. The exit code is 1 ' +
+    'if a condition is not met.';
   static override examples = [
     '<%= config.bin %> kv set fruit cherry',
     '<%= config.bin %> kv set photo --file photo.jpg',
@@ -18,14 +20,14 @@ export default class KvSet extends BaseCommand {
   ];
   static override args = {
     ...keyArg,
-    value: Args.string({ description: 'the value; left out: --file or stdin' }),
+    value: Args.string({ description: 'the value; if omitted, --file or stdin' }),
   };
   static override flags = {
     ...connectionFlags,
     ...fileFlag,
     ...ttlFlag,
     'keep-ttl': Flags.boolean({
-      description: 'keep the time to live that the key has',
+      description: 'keep the current TTL of the key',
       env: 'DCACHE_KEEP_TTL',
       exclusive: ['ttl'],
     }),
@@ -40,7 +42,7 @@ export default class KvSet extends BaseCommand {
       env: 'DCACHE_IF_VERSION',
       helpValue: 'VERSION',
     }),
-    'get-old': Flags.boolean({ description: 'print the value that was there before', env: 'DCACHE_GET_OLD' }),
+    'get-old': Flags.boolean({ description: 'print the previous value', env: 'DCACHE_GET_OLD' }),
   };
 
   async run(): Promise<object> {

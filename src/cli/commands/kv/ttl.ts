@@ -5,9 +5,9 @@ import { keyArg } from '../../flags/kv-flags.js';
 import { presentTtl, readableTtl } from '../../tables/values.js';
 
 export default class KvTtl extends BaseCommand {
-  static override summary = 'Show how long a key has to live';
+  static override summary = 'Show the remaining TTL of a key';
   static override description =
-    'Prints the time left, or "for ever". With --json, ttlMs is null for a key without an end.';
+    'Prints the remaining time, or "for ever". With --json, ttlMs is null for a key without a TTL.';
   static override examples = ['<%= config.bin %> kv ttl fruit'];
   static override args = keyArg;
   static override flags = connectionFlags;

@@ -10,7 +10,9 @@ import { standardWriter } from '../../../system/line-writer.js';
 export default class NodeStart extends BaseCommand {
   static override summary = 'Start a node and run it in the foreground';
   static override description =
-    'Without --id it takes the first free place of the default local layout, so the same command in several terminals makes a cluster. Ctrl-C or SIGTERM stops it: others take over what it leads, it answers what it has accepted, and exits with 0.';
+    'Without --id the node takes the first free id and ports of the default local layout, so the same ' +
+    'command in several terminals forms a cluster. Ctrl-C or SIGTERM stops it gracefully: it hands over its ' +
+    'roles, completes the requests in flight, and exits with code 0.';
   static override examples = [
     '<%= config.bin %> node start',
     '<%= config.bin %> node start --mode raft --nodes 3',

@@ -30,9 +30,10 @@ interface Holder {
 }
 
 export default class TlsInit extends BaseCommand {
-  static override summary = 'Make an authority and certificates for the nodes of a cluster and its clients';
+  static override summary = 'Create a CA and certificates for the nodes and clients of a cluster';
   static override description =
-    'Each node is named with the hosts by which the others and its clients find it; this machine is always one of them. What is in the folder already stays, so a new node is added by naming it, and --renew gives new certificates to all.';
+    'Specify each node with the hosts under which peers and clients reach it; the local machine is always ' +
+    'included. Existing files are kept, so name a new node to add it. --renew reissues all certificates.';
   static override examples = [
     '<%= config.bin %> tls init',
     '<%= config.bin %> tls init n1=10.0.0.1 n2=10.0.0.2 n3=10.0.0.3,cache3.example.com',
@@ -40,28 +41,28 @@ export default class TlsInit extends BaseCommand {
     '<%= config.bin %> tls init --renew',
   ];
   static override strict = false;
-  static override usage = 'tls init [NODE=HOST,...]... [--client NAME]... [--dir FOLDER]';
+  static override usage = 'tls init [NODE=HOST,...]... [--client NAME]... [--dir DIRECTORY]';
   static override flags = {
     dir: Flags.string({
-      description: 'folder of the files',
+      description: 'directory for the files',
       env: 'DCACHE_TLS_DIR',
       default: 'tls',
-      helpValue: 'FOLDER',
+      helpValue: 'DIRECTORY',
     }),
     client: Flags.string({
-      description: 'a certificate for a client of this name as well; again for more [default: admin]',
+      description: 'also create a client certificate with this name; repeatable [default: admin]',
       multiple: true,
       multipleNonGreedy: true,
       helpValue: 'NAME',
     }),
     days: Flags.integer({
-      description: 'how long certificates are valid',
+      description: 'validity period of the certificates',
       env: 'DCACHE_TLS_DAYS',
       default: 365,
       min: 1,
       max: AUTHORITY_DAYS,
     }),
-    renew: Flags.boolean({ description: 'new certificates for everybody who has one in the folder' }),
+    renew: Flags.boolean({ description: 'reissue every certificate in the directory' }),
   };
 
   async run(): Promise<object> {
@@ -74,17 +75,25 @@ export default class TlsInit extends BaseCommand {
     const twice = wanted.find((holder, i) => wanted.findIndex(({ name }) => name === holder.name) < i);
     if (twice !== undefined) {
       const byDefault = flags.client === undefined && !twice.isNode;
-      const why = byDefault ? 'without --client a client gets that name' : 'each node and client has a name of its own';
+      const why = byDefault
+        ? 'without --client, the client certificate gets that name'
+        : 'each node and client needs a unique name';
       throw new DcacheError('INVALID_ARGUMENT', `${twice.name} is named twice: ${why}`);
     }
     const present = renew ? holdersIn(dir) : [];
     const holders = [...present.filter(({ name }) => !wanted.some((other) => other.name === name)), ...wanted];
     if (holders.length === 0) {
-      throw new DcacheError('INVALID_ARGUMENT', `${dir} has its certificates: name a node or --client, or say --renew`);
+      throw new DcacheError(
+        'INVALID_ARGUMENT',
+        `${dir} already has its certificates: name a node or --client, or pass --renew`,
+      );
     }
     const taken = renew ? undefined : holders.find(({ name }) => existsSync(join(dir, `${name}.pem`)));
     if (taken !== undefined) {
-      throw new DcacheError('INVALID_ARGUMENT', `${taken.name} has a certificate in ${dir}; --renew makes a new one`);
+      throw new DcacheError(
+        'INVALID_ARGUMENT',
+        `${taken.name} already has a certificate in ${dir}; --renew reissues it`,
+      );
     }
 
     // Few commands want it.
@@ -106,7 +115,7 @@ export default class TlsInit extends BaseCommand {
 /** Throws INVALID_ARGUMENT where its certificate would be written over that of the authority, or somebody's key. */
 function checkFile(name: string): void {
   if (name !== AUTHORITY && !name.endsWith('-key')) return;
-  const why = `${name}.pem is for ${name === AUTHORITY ? 'the authority' : 'a key'}`;
+  const why = `${name}.pem is reserved for ${name === AUTHORITY ? 'the CA' : 'a key'}`;
   throw new DcacheError('INVALID_ARGUMENT', `"${name}" cannot have a certificate, since ${why}: choose another name`);
 }
 
@@ -116,14 +125,14 @@ function nodeOf(text: string): Holder {
   if (!isNodeId(name) || rest.length > 0) {
     throw new DcacheError(
       'INVALID_ARGUMENT',
-      `"${text}" is no node with its hosts, like n1=10.0.0.1,cache1.example.com`,
+      `"${text}" is not a node with its hosts, like n1=10.0.0.1,cache1.example.com`,
     );
   }
   checkFile(name);
   const given = hosts.split(',').flatMap((host) => (host.trim() === '' ? [] : [host.trim()]));
   const wrong = given.find((host) => isIP(host) === 0 && !HOST.test(host));
   if (wrong !== undefined) {
-    throw new DcacheError('INVALID_ARGUMENT', `"${wrong}" is no host: a name or an address, without a port`);
+    throw new DcacheError('INVALID_ARGUMENT', `"${wrong}" is not a host: use a name or an IP address, without a port`);
   }
   return { name, hosts: [...new Set([...given, ...LOCAL_HOSTS])], isNode: true };
 }
@@ -131,10 +140,7 @@ function nodeOf(text: string): Holder {
 /** Throws INVALID_ARGUMENT. */
 function clientOf(name: string): Holder {
   if (!/^[A-Za-z0-9_][A-Za-z0-9._@-]*$/.test(name)) {
-    throw new DcacheError(
-      'INVALID_ARGUMENT',
-      `"${name}" cannot be a client: letters, digits and . _ @ - make its name`,
-    );
+    throw new DcacheError('INVALID_ARGUMENT', `"${name}" is not a valid client name: use letters, digits and . _ @ -`);
   }
   checkFile(name);
   return { name, hosts: [], isNode: false };
@@ -159,7 +165,7 @@ function holdersIn(dir: string): readonly Holder[] {
 /** Throws INVALID_ARGUMENT: without its key an authority signs nothing. */
 function readAuthority(dir: string): CertificateAndKey {
   const [cert, key] = [join(dir, `${AUTHORITY}.pem`), join(dir, `${AUTHORITY}-key.pem`)];
-  if (!existsSync(key)) throw new DcacheError('INVALID_ARGUMENT', `the key of the authority is not there: ${key}`);
+  if (!existsSync(key)) throw new DcacheError('INVALID_ARGUMENT', `the private key of the CA is missing: ${key}`);
   return { cert: readFileSync(cert, 'utf8'), key: readFileSync(key, 'utf8') };
 }
 
@@ -187,6 +193,6 @@ function told(dir: string, holders: readonly Holder[]): string {
     `${dir} has certificates for ${holders.map(({ name }) => name).join(', ')}.`,
     ...(node === undefined ? [] : [`A node:   ${program} node start --id ${node.name} ${flags(node.name)}`]),
     ...(client === undefined ? [] : [`A client: ${program} cluster status ${flags(client.name)}`]),
-    `Each machine gets its own files and ${AUTHORITY}.pem. Keep ${AUTHORITY}-key.pem where none of them is.`,
+    `Give each machine its own files and ${AUTHORITY}.pem. Keep ${AUTHORITY}-key.pem off these machines.`,
   ].join('\n');
 }

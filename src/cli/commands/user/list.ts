@@ -4,7 +4,7 @@ import { BaseCommand, connectionFlags } from '../../base-command.js';
 import { NO_USERS_YET, typedChannels, typedPrefixes, userTable } from '../../users/user-tables.js';
 
 export default class UserList extends BaseCommand {
-  static override summary = 'Show the users, and what each may do';
+  static override summary = 'List the users and their permissions';
   static override examples = ['<%= config.bin %> user list', '<%= config.bin %> user list --json'];
   static override flags = connectionFlags;
 

@@ -7,7 +7,8 @@ import { anonymousAccessNote } from '../../users/user-tables.js';
 export default class UserRemove extends BaseCommand {
   static override summary = 'Remove a user';
   static override description =
-    'The last admin stays as long as there are other users. With the last user goes the protection: everybody may do everything then.';
+    'The last admin cannot be removed while other users exist. Removing the last user disables ' +
+    'authentication: every client then has full access.';
   static override examples = ['<%= config.bin %> user remove shop'];
   static override args = { name: Args.string({ description: 'name of the user', required: true }) };
   static override flags = connectionFlags;

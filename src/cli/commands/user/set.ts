@@ -13,7 +13,10 @@ import { anonymousAccessNote, typedChannels, typedPrefixes, describePermissions 
 export default class UserSet extends BaseCommand {
   static override summary = 'Add a user, or change one';
   static override description =
-    'What is left out, a user who is there already keeps. The password is asked for at the terminal when the user is new, or when nothing else is to change. The first user has to be an admin. To give a running cluster users without refusing its clients, begin with `default`: whoever names no user is that one.';
+    'An existing user keeps the settings that are omitted. The command prompts for a password if the user is ' +
+    'new, or if nothing else changes. The first user must be an admin. To enable authentication on a running ' +
+    'cluster without rejecting its clients, begin with `default`, the user of all clients that do not ' +
+    'authenticate.';
   static override examples = [
     '<%= config.bin %> user set default --role admin --no-password',
     '<%= config.bin %> user set ann --role admin',
@@ -25,34 +28,36 @@ export default class UserSet extends BaseCommand {
     ...connectionFlags,
     role: Flags.option({
       options: ROLES,
-      description: 'what the user may do; each role may do what the ones before may',
+      description: 'role of the user; each role includes the ones before it',
     })(),
     prefix: Flags.string({
-      description: 'only keys that begin with this; can be given several times',
+      description: 'allow only keys with this prefix; repeatable',
       helpValue: 'TEXT',
       multiple: true,
       multipleNonGreedy: true,
       exclusive: ['all-keys'],
     }),
-    'all-keys': Flags.boolean({ description: 'all keys again, after --prefix' }),
+    'all-keys': Flags.boolean({ description: 'allow all keys, undoing --prefix' }),
     channel: Flags.string({
-      description: 'only channels that fit this pattern, like news.*; can be given several times',
+      description: 'allow only channels that match this pattern, like news.*; repeatable',
       helpValue: 'PATTERN',
       multiple: true,
       multipleNonGreedy: true,
       exclusive: ['channels-as-keys'],
     }),
-    'channels-as-keys': Flags.boolean({ description: 'the channels that begin as his keys do again, after --channel' }),
+    'channels-as-keys': Flags.boolean({
+      description: "restrict channels by the user's key prefixes, undoing --channel",
+    }),
     'new-password-file': Flags.file({
-      description: 'take the new password from this file; -: from stdin',
+      description: 'read the new password from this file; - for stdin',
       helpValue: 'FILE',
       exclusive: ['no-password'],
     }),
     'add-password': Flags.boolean({
-      description: 'let the passwords that the user has go on beside the new one',
+      description: 'keep the existing passwords valid in addition to the new one',
     }),
     'no-password': Flags.boolean({
-      description: 'no password is right any more, only a certificate; `default` needs neither',
+      description: 'remove all passwords, so that only a certificate authenticates; `default` then needs neither',
     }),
   };
 
@@ -61,7 +66,7 @@ export default class UserSet extends BaseCommand {
     const { name } = args;
     const { role } = flags;
     if (flags['add-password'] && flags['no-password']) {
-      throw new DcacheError('INVALID_ARGUMENT', '--add-password and --no-password exclude each other');
+      throw new DcacheError('INVALID_ARGUMENT', '--add-password and --no-password are mutually exclusive');
     }
     const prefixes = flags['all-keys'] ? [] : flags.prefix?.map((prefix) => Buffer.from(typedKey(prefix)));
     const channels = flags['channels-as-keys'] ? [] : flags.channel?.map((pattern) => Buffer.from(typedKey(pattern)));
@@ -107,6 +112,6 @@ function requireChannels(name: string, users: readonly UserReport[]): void {
   if (users.find((user) => user.name === name)?.channels !== undefined) return;
   throw new DcacheError(
     'INVALID_ARGUMENT',
-    `${name} is set without his channels: they need release 0.3.0 on all nodes`,
+    `${name} was set without channel patterns: they need release 0.3.0 on all nodes`,
   );
 }

@@ -54,7 +54,7 @@ describe('who asks for a place', () => {
     hellos[0]?.answer(later);
     await expect(answer).rejects.toMatchObject({
       code: 'NODE_ID_IN_USE',
-      message: expect.stringContaining('is late') as string,
+      message: expect.stringContaining('is stale') as string,
     });
     expect(admitted).toEqual([]);
   });
@@ -71,7 +71,7 @@ describe('who asks for a place', () => {
     hellos[0]?.answer(speaker('n2', { controlAddress: asking.controlAddress, raftId: 2 }));
     await expect(answer).rejects.toMatchObject({
       code: 'NODE_ID_IN_USE',
-      message: 'n4 gives 10.0.0.4:7204 as its control address, where n2 answers: give each node an address of its own',
+      message: 'n4 advertises the control address 10.0.0.4:7204, which belongs to n2: give each node its own address',
     });
   });
 
@@ -80,7 +80,7 @@ describe('who asks for a place', () => {
     hellos[0]?.fail(new DcacheError('DEADLINE_EXCEEDED', '10.0.0.4:7204 did not answer within 1000 ms'));
     await expect(answer).rejects.toMatchObject({
       code: 'UNREACHABLE',
-      message: expect.stringMatching(/leader does not reach n4 .* did not answer .* --advertise-host/) as string,
+      message: expect.stringMatching(/leader cannot reach n4 .* did not answer .* --advertise-host/) as string,
     });
   });
 });
@@ -90,7 +90,7 @@ describe('requests that meet', () => {
     const first = desk.ask(asking, false);
     await expect(desk.ask(later, false)).rejects.toMatchObject({
       code: 'OVERLOADED',
-      message: 'the leader deals with another request of a node called n4 to join; try again in a moment',
+      message: 'the leader is processing another request of a node named n4 to join; try again in a moment',
     });
     hellos[0]?.answer(asking);
     await first;

@@ -60,7 +60,7 @@ describe('a node that asks for a place', () => {
   test('is turned away when nobody expects it, with the command that changes that', async () => {
     expect(await settled(node.membership.admit(newcomer, false))).toMatchObject({
       code: 'NOT_A_MEMBER',
-      message: 'the cluster does not expect a node called n4; run `dcache cluster add n4` first',
+      message: 'the cluster does not expect a node named n4; run `dcache cluster add n4` first',
     });
   });
 
@@ -131,7 +131,7 @@ describe('a node that asks for a place', () => {
     expect(await settled(node.membership.admit(elsewhere, false))).toMatchObject({
       code: 'NODE_ID_IN_USE',
       message: expect.stringMatching(
-        /^n4 is on record at 127.0.0.1:7204, and .* 127.0.0.1:7904 .* --replace/,
+        /^n4 is registered at 127.0.0.1:7204, but .* 127.0.0.1:7904 .* --replace/,
       ) as string,
     });
     expect(await settled(node.membership.admit(elsewhere, true))).toMatchObject({ type: 'admitted', raftId: 3 });
@@ -139,7 +139,7 @@ describe('a node that asks for a place', () => {
     node.connected.set(3, newcomer.controlAddress);
     expect(await settled(node.membership.admit(newcomer, true))).toMatchObject({
       code: 'NODE_ID_IN_USE',
-      message: 'a node called n4 is up; stop it first, or start this one with another --id',
+      message: 'a node named n4 is up; stop it first, or start this one with another --id',
     });
   });
 });
@@ -178,8 +178,8 @@ describe('expecting a node', () => {
   });
 
   test.each([
-    ['n1', /member already/],
-    ['N 4', /is not a node id/],
+    ['n1', /already a member/],
+    ['N 4', /is not a valid node id/],
   ])('"%s" is refused', async (name, message) => {
     expect(await settled(node.membership.expect(name))).toMatchObject({
       code: 'INVALID_ARGUMENT',
@@ -227,7 +227,7 @@ test('a copy of a node that is up is not listened to, and a node that has moved 
   node.membership.onPeerIdentity(original);
   node.connected.set(2, original.controlAddress);
   const elsewhere = speaker('n2', { raftId: 2, clusterId: CLUSTER, controlAddress: '10.0.0.9:7201' });
-  expect(() => node.membership.onPeerIdentity(elsewhere)).toThrow(/runs at 127.0.0.1:7201/);
+  expect(() => node.membership.onPeerIdentity(elsewhere)).toThrow(/is running at 127.0.0.1:7201/);
   node.connected.delete(2);
   expect(() => node.membership.onPeerIdentity(elsewhere)).not.toThrow();
 });

@@ -151,7 +151,7 @@ describe('where others have room', () => {
     open({ ...deps, clusterVersion: () => 2, members: () => nodes(6) });
     hearAll(6, 3);
     await expect(office.drain(nodeId, remove)).rejects.toThrow(
-      'n2 has 5 places in groups, and under their --max-memory the others have room for 3 more',
+      'n2 holds 5 shard positions, and under their --max-memory the other nodes have capacity for 3 more',
     );
     expect([removals.length, isEmptied()]).toEqual([0, false]);
   });

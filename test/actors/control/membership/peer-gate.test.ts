@@ -43,7 +43,7 @@ describe('while a cluster is founded', () => {
 
   test('a founder that comes back empty is turned away: it may have voted', () => {
     gate.admit(self, speaker('n1', { raftId: 1 }));
-    expect(() => gate.admit(self, speaker('n1', { incarnation: 8 }))).toThrow(/has lost its disk since/);
+    expect(() => gate.admit(self, speaker('n1', { incarnation: 8 }))).toThrow(/has since lost its disk;/);
   });
 
   test('a founder that comes back with its disk goes on', () => {
@@ -55,10 +55,12 @@ describe('while a cluster is founded', () => {
 test('a founder without a cluster listens to members of one only if it has found them by itself', () => {
   const self = speaker('n3', { raftId: 3 });
   const stranger = speaker('n1', { raftId: 1, clusterId: CLUSTER });
-  expect(() => gate.admit(self, stranger)).toThrow(/does not know n1/);
+  expect(() => gate.admit(self, stranger)).toThrow(/n1 of cluster \w+ is not one of its initial members/);
   found.add(stranger.incarnation);
   expect(() => gate.admit(self, stranger)).not.toThrow();
-  expect(() => gate.admit(self, { ...stranger, incarnation: 8 })).toThrow(/does not know n1/);
+  expect(() => gate.admit(self, { ...stranger, incarnation: 8 })).toThrow(
+    /n1 of cluster \w+ is not one of its initial members/,
+  );
 });
 
 test('a member of another cluster that has called does not keep the founder of its name away', () => {

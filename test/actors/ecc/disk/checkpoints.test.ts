@@ -106,7 +106,7 @@ describe('with always', () => {
       { type: 'map', index: 10, map: MAP },
     ]);
     expect(saved).toMatchObject([{ incarnation }]);
-    expect(side.notServing).toContain('waits for the others');
+    expect(side.notServing).toContain('is waiting for the other nodes');
   });
 
   test('a node whose disk is full refuses writes, answers reads, asks to leave, and goes on when there is room', async () => {
@@ -136,7 +136,9 @@ describe('with always', () => {
       await cluster.scheduler.advance(100);
       expect(ALL.filter((each) => cluster.node(each).failures.length > 0)).toEqual([number]);
       expect(cluster.node(number).failures).toMatchObject([{ code: 'DATA_CORRUPT' }]);
-      expect(cluster.node(number).setAside).toEqual([expect.stringContaining('less than it had acknowledged')]);
+      expect(cluster.node(number).setAside).toEqual([
+        expect.stringContaining('older than what the node had acknowledged'),
+      ]);
       expect(cluster.restart(number).saved).toEqual([]);
     },
   );
